@@ -9,7 +9,7 @@ import { RequestReader } from '../../src/resp/request-reader.ts';
 /** The replies of this many commands leave together. */
 const PIPELINE = 64;
 
-interface ServerParts {
+interface ServerDeps {
   readonly dispatcher: Dispatcher;
   readonly executor: Executor;
   readonly reply: ReplyWriter;
@@ -29,7 +29,7 @@ export function frames(set: boolean, count: number, key: () => number): Buffer {
 }
 
 /** The function that it returns runs a buffer of commands as a connection does, and returns nanoseconds per command. */
-export function pipelineRunner({ dispatcher, executor, reply, session }: ServerParts): (buf: Buffer) => number {
+export function pipelineRunner({ dispatcher, executor, reply, session }: ServerDeps): (buf: Buffer) => number {
   const pipeline = new PipelineReader(executor);
   const reader = new RequestReader();
   return (buf) => {

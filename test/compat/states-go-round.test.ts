@@ -37,7 +37,7 @@ const OPEN_FIELDS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'lag', ...FIELDS_O
 const LARGE_NUMBERS = /(?<!\w)"?-?\d{15,}"?(?!\w)/g;
 
 /** Records the state of each key. `answers` has the replies to the queries about `keys`, in the same order. */
-function noteStates(states: Map<string, string>, db: number, keys: readonly string[], answers: readonly Reply[]): void {
+function recordStates(states: Map<string, string>, db: number, keys: readonly string[], answers: readonly Reply[]): void {
   const each = answers.length / keys.length;
   keys.forEach((key, i) => {
     const state = stateFrom(answers.slice(i * each, (i + 1) * each), OPEN_FIELDS);
@@ -79,7 +79,7 @@ describeWith(['redis-server'], 'files of random states', () => {
       must(skein, 'SELECT', db);
       const keys = (must(skein, 'KEYS', '*') as string[]).sort();
       const questions = keys.flatMap(questionsAbout);
-      noteStates(
+      recordStates(
         states,
         db,
         keys,
@@ -97,7 +97,7 @@ describeWith(['redis-server'], 'files of random states', () => {
         ['KEYS', '*'],
       ])) as [Reply, string[]];
       keys.sort();
-      if (keys.length > 0) noteStates(states, db, keys, await client.pipeline(keys.flatMap(questionsAbout)));
+      if (keys.length > 0) recordStates(states, db, keys, await client.pipeline(keys.flatMap(questionsAbout)));
     }
     await client.must('SELECT', 0);
     return states;

@@ -47,7 +47,7 @@ function refuse(reply: ReplyWriter, text: string): number {
  * Works like typedWrite. But when a blocked client is served, keys of other types and keys in shards that are not held count as absent: the client is
  * served with another key, or stays blocked.
  */
-export function typedWaited(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
+export function findForBlockedClient(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   if (!ctx.servesWaiter) return typedWrite(ctx, arg, type, reply);
   ctx.entry = ctx.holds(ctx.shardOfArg[arg]) ? ctx.findWrite(arg) : 0;
   if (ctx.entry !== 0 && ctx.ks.typeOf(ctx.entry) !== type) ctx.entry = 0;

@@ -10,7 +10,7 @@ import { tailArgument } from '../lists/list-end.ts';
 import { moveElement } from '../lists/list-move.ts';
 import { MoveManyRequest, moveMany } from '../lists/list-move-many.ts';
 import { effectPop, PopManyRequest, popElements, replyPopped } from '../lists/list-remove.ts';
-import { mayWait, secondsArgument, typedWaited, waitForKeys } from './blocking.ts';
+import { mayWait, secondsArgument, findForBlockedClient, waitForKeys } from './blocking.ts';
 
 /** Runs BLPOP and BRPOP. */
 export function popFromList(ctx: CommandContext, args: Args, atTail: boolean, reply: ReplyWriter): void {
@@ -18,7 +18,7 @@ export function popFromList(ctx: CommandContext, args: Args, atTail: boolean, re
   const timeoutMs = secondsArgument(args, timeoutArg, ctx.nowMs, reply);
   if (Number.isNaN(timeoutMs)) return;
   for (let arg = 1; arg < timeoutArg; arg++) {
-    if (!typedWaited(ctx, arg, TYPE_LIST, reply)) return;
+    if (!findForBlockedClient(ctx, arg, TYPE_LIST, reply)) return;
     if (ctx.entry === 0) continue;
     reply.array(2);
     reply.bulk(args.buf, args.starts[arg], args.ends[arg]);
@@ -38,7 +38,7 @@ export function blmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (Number.isNaN(timeoutMs)) return;
   const { firstKey, keys } = request;
   for (let arg = firstKey; arg < firstKey + keys; arg++) {
-    if (!typedWaited(ctx, arg, TYPE_LIST, reply)) return;
+    if (!findForBlockedClient(ctx, arg, TYPE_LIST, reply)) return;
     if (ctx.entry !== 0) return replyPopped(ctx, args, arg, request, reply);
   }
   if (mayWait(ctx)) waitForKeys(ctx, args, firstKey, keys, WAITER_KIND.list, timeoutMs, reply);

@@ -5,7 +5,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { effectPop, PopRequest, popElements, popForReply } from '../sorted-sets/sorted-set-pop.ts';
-import { mayWait, secondsArgument, typedWaited, waitForKeys } from './blocking.ts';
+import { mayWait, secondsArgument, findForBlockedClient, waitForKeys } from './blocking.ts';
 
 /** Runs BZPOPMIN and BZPOPMAX. */
 export function popFromSortedSet(ctx: CommandContext, args: Args, isMax: boolean, reply: ReplyWriter): void {
@@ -13,7 +13,7 @@ export function popFromSortedSet(ctx: CommandContext, args: Args, isMax: boolean
   const timeoutMs = secondsArgument(args, timeoutArg, ctx.nowMs, reply);
   if (Number.isNaN(timeoutMs)) return;
   for (let arg = 1; arg < timeoutArg; arg++) {
-    if (!typedWaited(ctx, arg, TYPE_SORTED_SET, reply)) return;
+    if (!findForBlockedClient(ctx, arg, TYPE_SORTED_SET, reply)) return;
     if (ctx.entry === 0) continue;
     reply.array(3);
     reply.bulk(args.buf, args.starts[arg], args.ends[arg]);
@@ -33,7 +33,7 @@ export function bzmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (Number.isNaN(timeoutMs)) return;
   const { first, keys } = request;
   for (let arg = first; arg < first + keys; arg++) {
-    if (!typedWaited(ctx, arg, TYPE_SORTED_SET, reply)) return;
+    if (!findForBlockedClient(ctx, arg, TYPE_SORTED_SET, reply)) return;
     if (ctx.entry !== 0) return popForReply(ctx, args, arg, request, reply);
   }
   if (mayWait(ctx)) waitForKeys(ctx, args, first, keys, WAITER_KIND.sortedSet, timeoutMs, reply);

@@ -112,7 +112,7 @@ export function aclLoad(session: Session, _args: Args, reply: ReplyWriter): void
 export function aclSave({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const errorText = server.control.saveUsers();
   if (errorText !== null) return reply.error(`ERR ${errorText}`);
-  server.userKeeper?.noteSaved();
+  server.userKeeper?.recordSaved();
   reply.ok();
 }
 

@@ -31,10 +31,10 @@ export function clientSnapshot(ctx: CommandContext, args: Args, reply: ReplyWrit
   if (args.count === 4 && args.equalsIgnoreCase(2, 'at')) return snapshotAt(ctx, session, args, reply);
   const isOn = args.equalsIgnoreCase(2, 'on');
   if (args.count !== 3 || !(isOn || args.equalsIgnoreCase(2, 'off'))) return reply.error(ERR.SYNTAX);
-  const past = isOn ? session.server.pasts.snapshot(ctx, session) : null;
-  if (isOn && past === null) return reply.error('OOM there is no room for another snapshot');
-  session.closePast();
-  session.past = past;
+  const readView = isOn ? session.server.readViews.snapshot(ctx, session) : null;
+  if (isOn && readView === null) return reply.error('OOM there is no room for another snapshot');
+  session.closeView();
+  session.readView = readView;
   reply.ok();
 }
 
@@ -42,8 +42,8 @@ function snapshotAt(ctx: CommandContext, session: Session, args: Args, reply: Re
   const atMs = parseInteger(args.buf, args.starts[3], args.ends[3]);
   if (!(atMs > 0)) return reply.error(ERR.NOT_INTEGER);
   if (atMs > session.server.nowMs()) return reply.error('ERR The time is in the future');
-  const past = session.server.pasts.history(ctx, session, atMs);
-  session.closePast();
-  session.past = past;
+  const readView = session.server.readViews.history(ctx, session, atMs);
+  session.closeView();
+  session.readView = readView;
   reply.ok();
 }

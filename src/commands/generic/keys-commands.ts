@@ -21,7 +21,7 @@ import { del, exists, touch, type } from './keys.ts';
 import { copy, copyDatabase, move, rename } from './keys-move.ts';
 import { keys, randomkey, scan, scanShard } from './keys-scan.ts';
 import { OBJECT_HELP, objectEncoding, objectFreq, objectIdletime, objectRefcount, objectVersion } from './object.ts';
-import { pastKeys, pastRandomkey, pastScan } from './past-keys.ts';
+import { keysInView, randomkeyInView, scanInView } from './keys-in-view.ts';
 import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
@@ -88,7 +88,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     reach: 'all',
     runsOnClientThread: true,
     run: keys,
-    runInPast: pastKeys,
+    runInView: keysInView,
   }),
   command('scan', '2.8.0', -2, ['readonly'], [], {
     summary: 'Iterates over the keys of a database, a few at a time.',
@@ -100,7 +100,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     shardChoice: scanShard,
     runsOnClientThread: true,
     run: scan,
-    runInPast: pastScan,
+    runInView: scanInView,
   }),
   command('randomkey', '1.0.0', 1, ['readonly'], [], {
     summary: 'Returns a random key.',
@@ -109,7 +109,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     reach: 'all',
     runsOnClientThread: true,
     run: randomkey,
-    runInPast: pastRandomkey,
+    runInView: randomkeyInView,
   }),
   command('rename', '1.0.0', 3, ['write'], [oneKey(1, 'RW', 'access', 'delete'), oneKey(2, 'OW', 'update')], {
     summary: 'Renames a key; replaces the key that has the new name.',

@@ -63,7 +63,7 @@ export function objectVersion(ctx: CommandContext, args: Args, reply: ReplyWrite
   const shard = ctx.shardOfArg[2];
   const hash = ctx.hashOf(2);
   // Old versions are not kept, so the reply is one that equals no other.
-  if (ctx.past?.hasChanged(ctx, shard, ctx.db, hash, args.bytes(2)))
+  if (ctx.readView?.hasChanged(ctx, shard, ctx.db, hash, args.bytes(2)))
     return reply.bulkText(newEra(ctx.random32).toString(36));
   const versions = ctx.versions!;
   versions.switchOn();

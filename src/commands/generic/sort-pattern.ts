@@ -75,7 +75,7 @@ export class SortPattern {
     if (!ctx.holds(shard)) throw new Error(`SORT reads shard ${shard} without its latch`);
     const ks = (ctx.ks = ctx.spaceOf(shard));
     const hash = ks.hasher.hash(this.key, 0, length);
-    if (ctx.past !== null) return ctx.past.find(ctx, shard, ctx.db, hash, this.key.subarray(0, length));
+    if (ctx.readView !== null) return ctx.readView.find(ctx, shard, ctx.db, hash, this.key.subarray(0, length));
     const h = ks.find(ctx.db, hash, this.key, 0, length);
     if (h === 0 || ctx.isExpired(ks, h)) return 0;
     if (!ctx.noTouch) ks.touch(h);

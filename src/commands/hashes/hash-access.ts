@@ -40,9 +40,9 @@ export function writeHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   return true;
 }
 
-/** Removes the expired fields of the open hash, and its key if they were the last. A hash of the past stays as it is. */
+/** Removes the expired fields of the open hash, and its key if they were the last. A hash of a view stays as it is. */
 function removeLapsed(ctx: CommandContext): void {
-  if (ctx.past !== null) return;
+  if (ctx.readView !== null) return;
   const { ks } = ctx;
   const fields = ks.values.hashes.allFields();
   if (removeExpiredFields(ctx, ks, ctx.db, ctx.entry, MAX_EXPIRED_FIELDS) === fields) ctx.entry = 0;

@@ -153,7 +153,7 @@ function replyCardinality(cardinality: number, reply: ReplyWriter): void {
  */
 function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): void {
   const { ks } = ctx;
-  if (ctx.past !== null) return;
+  if (ctx.readView !== null) return;
   if (!Number.isSafeInteger(cardinality) || ks.vEnd - ks.vStart > MAX_SPARSE_BYTES) return;
   if (ctx.records.isBehind(ks.shard, ctx.monotonicMs)) return;
   const block = ks.largeBlock(h);

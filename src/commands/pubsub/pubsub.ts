@@ -41,7 +41,7 @@ export function subscribe(session: Session, args: Args, topic: number, reply: Re
     reply.bulk(args.buf, args.starts[i], args.ends[i]);
     reply.integer(countOf(session, topic));
   }
-  noteCounts(session);
+  recordCounts(session);
 }
 
 /** Unsubscribes from the given names, or from all of the topic if there are none. It writes at least one push. */
@@ -63,11 +63,11 @@ export function unsubscribe(session: Session, args: Args, topic: number, reply: 
     reply.null();
     reply.integer(countOf(session, topic));
   }
-  noteCounts(session);
+  recordCounts(session);
 }
 
 /** Updates the numbers in CLIENT LIST. */
-function noteCounts(session: Session): void {
+function recordCounts(session: Session): void {
   const [channels, patterns, shardChannels] = session.subscriptions?.byTopic ?? [];
   session.server.clients.subscribed(session.record, channels?.size ?? 0, patterns?.size ?? 0, shardChannels?.size ?? 0);
 }

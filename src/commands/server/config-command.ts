@@ -95,7 +95,7 @@ export function configRewrite(session: Session, _args: Args, reply: ReplyWriter)
   if (session.server.configFile === '') return reply.error('ERR The server is running without a config file');
   const error = session.server.control.rewriteConfig();
   if (error !== null) return reply.error(error);
-  if (session.server.settings.text('aclfile') === '') session.server.userKeeper?.noteSaved();
+  if (session.server.settings.text('aclfile') === '') session.server.userKeeper?.recordSaved();
   reply.ok();
 }
 

@@ -17,7 +17,7 @@ import {
   text,
   token,
 } from '../../engine/api/spec-parts.ts';
-import { pastDbsize } from '../generic/past-keys.ts';
+import { dbsizeInView } from '../generic/keys-in-view.ts';
 import { monitor } from '../pubsub/pubsub.ts';
 import { commandDocs } from './command-docs.ts';
 import {
@@ -165,7 +165,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     reach: 'all',
     runsOnClientThread: true,
     run: dbsize,
-    runInPast: pastDbsize,
+    runInView: dbsizeInView,
   }),
   flushCommand('flushdb', 'Removes all keys of the database.', 'O(N) for N keys of the database', flushdb),
   {

@@ -96,13 +96,13 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (trimming.apply(ctx, args, streams, root) > 0) ctx.signalModified(1, STREAM_EVENT.xtrim, 0);
   if ((trimming.idForm !== ID_FORM.whole || trimming.needsEffect) && ctx.isRecorded(1))
     addEffect(ctx, args, streams, root, first);
-  if (isIdempotent) idempotent.note(ctx, args, streams, root, id, false);
+  if (isIdempotent) idempotent.record(ctx, args, streams, root, id, false);
 }
 
 /** Answers a repeated XADD, whose producer has already added the entry `id`. */
 function repeated(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
   replyId(reply, id);
-  trimming.idempotent.note(ctx, args, streams, root, id, true);
+  trimming.idempotent.record(ctx, args, streams, root, id, true);
   ctx.dirty++;
 }
 

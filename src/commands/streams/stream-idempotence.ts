@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamId } from '../../storage/types/stream-id.ts';
 import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/stream-producers.ts';
 import type { Streams } from '../../storage/types/stream-value.ts';
-import { idsCountSince, noteId, PRODUCER_ID_TOO_LONG } from './stream-producer-ids.ts';
+import { idsCountSince, recordId, PRODUCER_ID_TOO_LONG } from './stream-producer-ids.ts';
 
 /** Bytes of the id that IDMPAUTO makes. */
 const AUTO_ID_BYTES = 16;
@@ -68,8 +68,8 @@ export class IdempotentAdd {
   }
 
   /** Notes that the producer has added the entry `id`, or sent it again. */
-  note(ctx: CommandContext, args: Args, streams: Streams, root: number, id: StreamId, isRepetition: boolean): void {
-    noteId(ctx, args, streams, root, this.producer, this.entryId, id, isRepetition);
+  record(ctx: CommandContext, args: Args, streams: Streams, root: number, id: StreamId, isRepetition: boolean): void {
+    recordId(ctx, args, streams, root, this.producer, this.entryId, id, isRepetition);
   }
 }
 

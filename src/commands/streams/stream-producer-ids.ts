@@ -39,7 +39,7 @@ export function idsCountSince(streams: Streams, own: number, nowMs: number): num
 }
 
 /** Notes that the producer has added the entry `entryId` under `producersId`, or sent it again. `root` is the stream at key argument 1. */
-export function noteId(
+export function recordId(
   ctx: CommandContext,
   args: Args,
   streams: Streams,
@@ -106,7 +106,7 @@ export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter)
     if (isKnown) return reply.error('ERR IID already exists for this producer with a different stream ID');
   }
   if (!ctx.reserve(streams.producers.growthBytes(own, producer, producersId))) return reply.error(ERR.OOM);
-  noteId(ctx, args, streams, root, producer, producersId, id, isSame);
+  recordId(ctx, args, streams, root, producer, producersId, id, isSame);
   reply.ok();
   ctx.dirty++;
 }

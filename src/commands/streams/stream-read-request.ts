@@ -52,7 +52,7 @@ export class StreamReadRequest {
         error = this.parseCount(args, ++i);
       } else if (more > 0 && args.equalsIgnoreCase(i, 'streams')) {
         if (isGroup && this.group === 0) error = 'ERR Missing GROUP option for XREADGROUP';
-        return more % 2 !== 0 ? unbalanced(name) : (error ?? this.noteKeys(i + 1, more / 2));
+        return more % 2 !== 0 ? unbalanced(name) : (error ?? this.markKeys(i + 1, more / 2));
       } else if (more > 1 && args.equalsIgnoreCase(i, 'group')) {
         if (!isGroup) return 'ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.';
         this.group = i + 1;
@@ -97,7 +97,7 @@ export class StreamReadRequest {
     return null;
   }
 
-  private noteKeys(firstKey: number, keys: number): null {
+  private markKeys(firstKey: number, keys: number): null {
     this.firstKey = firstKey;
     this.keys = keys;
     return null;

@@ -12,12 +12,12 @@ export class CallOrder {
     else this.held.push(call);
   }
 
-  noteConnecting(client: object): void {
+  recordConnecting(client: object): void {
     this.connecting.add(client);
   }
 
   /** Must be called when a client has connected or failed. The calls run later, when ioredis has finished its change of status. */
-  noteSettled(client: object): void {
+  recordSettled(client: object): void {
     if (!this.connecting.delete(client)) return;
     void Promise.resolve().then(() => {
       if (this.connecting.size === 0) for (const call of this.held.splice(0)) call();

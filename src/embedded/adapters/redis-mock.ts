@@ -82,8 +82,8 @@ export class RedisMock extends Redis {
   /** ioredis announces a status in the next tick, which never comes under Jest's fake timers: `await connect()` would hang. */
   setStatus(status: RealRedis['status'], detail?: unknown): void {
     // A client that reconnects holds up nobody, and has its own queue.
-    if (status === 'connecting' && this.status !== 'reconnecting') this.order.noteConnecting(this);
-    else if (status !== 'connect') this.order.noteSettled(this);
+    if (status === 'connecting' && this.status !== 'reconnecting') this.order.recordConnecting(this);
+    else if (status !== 'connect') this.order.recordSettled(this);
     if (!isOpen(status)) this.isClosing = false;
     this.status = status;
     void Promise.resolve().then(() => this.emit(status, detail));

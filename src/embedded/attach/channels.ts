@@ -23,7 +23,7 @@ export interface Channel {
   listener: ChannelListener | null;
 }
 
-export interface ChannelsParts {
+export interface ChannelsDeps {
   input: SharedArrayBuffer;
   output: SharedArrayBuffer;
   /** Wakes the other end. */
@@ -47,7 +47,7 @@ const NOT_ACCEPTED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {}
 
 /** One end of a link, for one thread. Nothing arrives, and nothing that had to wait leaves, unless `poll` is called. */
 export class Channels {
-  private readonly parts: ChannelsParts;
+  private readonly deps: ChannelsDeps;
   private readonly reader: RingReader;
   private readonly writer: RingWriter;
   private readonly channels = new Map<number, Channel>();
@@ -55,10 +55,10 @@ export class Channels {
   private nextNumber = 0;
   private hasEnded = false;
 
-  constructor(parts: ChannelsParts) {
-    this.parts = parts;
-    this.reader = new RingReader(parts.input, parts.bell, 0);
-    this.writer = new RingWriter(parts.output, parts.bell, 0);
+  constructor(deps: ChannelsDeps) {
+    this.deps = deps;
+    this.reader = new RingReader(deps.input, deps.bell, 0);
+    this.writer = new RingWriter(deps.output, deps.bell, 0);
   }
 
   /** Opens a channel. Only one of the two ends may do so. Returns null if all numbers are in use. */
@@ -108,7 +108,7 @@ export class Channels {
 
   private readonly onPiece = (number: number, buf: Buffer, start: number, end: number): void => {
     let channel = this.channels.get(number);
-    if (channel === undefined) this.parts.accept((channel = this.add(number, NOT_ACCEPTED)));
+    if (channel === undefined) this.deps.accept((channel = this.add(number, NOT_ACCEPTED)));
     if (start === end) this.onClosedByOther(channel);
     else channel.listener?.onBytes(buf, start, end);
   };

@@ -5,7 +5,7 @@
  */
 import { Arena } from '../../../native-free-shm/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { CommandContext, type CommandContextParts } from '../../engine/api/command-context.ts';
+import { CommandContext, type CommandContextDeps } from '../../engine/api/command-context.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { SHARD_F64, type SharedMemory } from '../../storage/shard/shared-memory.ts';
@@ -58,8 +58,8 @@ export class ReadOnlyContext extends CommandContext {
   reportsUse = false;
   private readonly reporter: ReadReporter;
 
-  constructor(parts: CommandContextParts, reporter: ReadReporter) {
-    super(parts);
+  constructor(deps: CommandContextDeps, reporter: ReadReporter) {
+    super(deps);
     this.reporter = reporter;
     this.mayBlock = false;
   }

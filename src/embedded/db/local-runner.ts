@@ -13,7 +13,7 @@
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { ANSWERED } from '../../engine/api/verdict.ts';
-import { noteWaits } from '../../engine/dispatch/durability-waits.ts';
+import { recordWaits } from '../../engine/dispatch/durability-waits.ts';
 import { LOADING } from '../../engine/dispatch/gate.ts';
 import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
 import { sleep } from '../../env/pauses.ts';
@@ -338,7 +338,7 @@ export class LocalRunner implements CommandRunner {
     const waits = new Uint8Array(durability.journals.length);
     const keys = router.keysOf(command, args);
     ctx.db = db;
-    noteWaits(ctx, durability.journals, command, args, router.keyArgs, keys, waits);
+    recordWaits(ctx, durability.journals, command, args, router.keyArgs, keys, waits);
     return waits.includes(1);
   }
 

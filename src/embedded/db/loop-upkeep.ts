@@ -44,7 +44,7 @@ export class LoopUpkeep {
     worker.timing.endAlertIfDue(nowMs);
     if (this.dueMs === Number.POSITIVE_INFINITY) {
       this.dueMs = nowMs + UPKEEP_MS;
-      worker.host.soon(this.noteTurn);
+      worker.host.soon(this.recordTurn);
     } else if (nowMs >= this.dueMs) {
       worker.maintenance.run();
       worker.localExpiries.sweep(worker.executor.clockMs);
@@ -65,7 +65,7 @@ export class LoopUpkeep {
     worker.transport.flush();
   }
 
-  private readonly noteTurn = (): void => {
+  private readonly recordTurn = (): void => {
     this.dueMs = Number.POSITIVE_INFINITY;
   };
 }

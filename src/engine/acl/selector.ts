@@ -134,7 +134,7 @@ export class Selector {
     else if (word === 'nocommands' || word === '-@all') this.setAllCommands(false);
     else if (rule.startsWith('~') || rule.startsWith('%')) this.addKeyPattern(rule);
     else if (rule.startsWith('&')) this.addChannelPattern(rule.slice(1));
-    else if (/^[+-]/.test(rule) && isAbsent(word.slice(1), this.catalog)) this.noteRule(word.slice(1), rule[0] === '+');
+    else if (/^[+-]/.test(rule) && isAbsent(word.slice(1), this.catalog)) this.recordRule(word.slice(1), rule[0] === '+');
     else if (/^[+-]@/.test(rule)) this.setCategory(word.slice(2), rule[0] === '+');
     else if (rule.startsWith('+')) this.allow(word.slice(1));
     else if (rule.startsWith('-')) this.deny(word.slice(1));
@@ -154,7 +154,7 @@ export class Selector {
     const commands = this.catalog.inCategory(name);
     if (commands === null) throw new AclRuleError(UNKNOWN);
     for (const command of commands) this.setCommand(command, on);
-    this.noteRule(`@${name}`, on);
+    this.recordRule(`@${name}`, on);
   }
 
   /** Allows a command (`get`), a subcommand (`config|get`), or a command with one first argument only (`select|0`). */
@@ -162,7 +162,7 @@ export class Selector {
     const known = this.catalog.find(name);
     if (known !== null) this.setWithSubcommands(known, true);
     else this.allowFirstArg(name);
-    this.noteRule(name, true);
+    this.recordRule(name, true);
   }
 
   private allowFirstArg(name: string): void {
@@ -181,7 +181,7 @@ export class Selector {
     const command = this.catalog.find(name);
     if (command === null) throw new AclRuleError(UNKNOWN);
     this.setWithSubcommands(command, false);
-    this.noteRule(name, false);
+    this.recordRule(name, false);
   }
 
   private setWithSubcommands(command: NamedCommand, on: boolean): void {
@@ -197,7 +197,7 @@ export class Selector {
   }
 
   /** Replaces older rules about the same command or category, and about its subcommands. */
-  private noteRule(name: string, on: boolean): void {
+  private recordRule(name: string, on: boolean): void {
     this.rules = this.rules.filter((rule) => rule.slice(1) !== name && !rule.startsWith(`${name}|`, 1));
     this.rules.push(`${on ? '+' : '-'}${name}`);
   }

@@ -69,7 +69,7 @@ export function createUsers(logBytes = LOG_BYTES): UsersMemory {
   return { control: new SharedArrayBuffer(CONTROL_WORDS * 4), log: sparseBytes(logBytes) };
 }
 
-export interface UsersParts {
+export interface UsersDeps {
   memory: UsersMemory;
   catalog: CommandCatalog;
   /** The number of databases that clients can select. */
@@ -86,7 +86,7 @@ export class Users {
   readonly default: User;
   /** The server itself, when it runs recorded commands. It may do everything, and no client can be this user. */
   readonly server: User;
-  private readonly parts: UsersParts;
+  private readonly deps: UsersDeps;
   private readonly words: Int32Array;
   private readonly log: SharedRecordLog;
   private readonly derivedKeys = new DerivedKeys();
@@ -99,16 +99,16 @@ export class Users {
   /** The heap memory that the objects of all users would take. */
   private heapBytes = 0;
 
-  constructor(parts: UsersParts) {
-    this.parts = parts;
-    this.words = new Int32Array(parts.memory.control);
+  constructor(deps: UsersDeps) {
+    this.deps = deps;
+    this.words = new Int32Array(deps.memory.control);
     this.default = this.newUser(DEFAULT_USER, DEFAULT_NUMBER);
     this.default.apply(OPEN_TO_ALL, false);
     this.objects.set(DEFAULT_NUMBER, new WeakRef(this.default));
-    this.bytes = bufferOf(parts.memory.log);
+    this.bytes = bufferOf(deps.memory.log);
     this.server = this.newUser('', SERVER_NUMBER);
     this.server.apply(OPEN_TO_ALL, false);
-    this.log = new SharedRecordLog(this.words, parts.memory.log, {
+    this.log = new SharedRecordLog(this.words, deps.memory.log, {
       apply: (kind, name, body) => {
         if (kind === RECORD.set) this.enter(name, body.byteOffset);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
@@ -158,7 +158,7 @@ export class Users {
   }
 
   private newUser(name: string, number: number): User {
-    const { catalog, opensChannels, databaseCount } = this.parts;
+    const { catalog, opensChannels, databaseCount } = this.deps;
     return new User(name, number, catalog, opensChannels(), this.derivedKeys, databaseCount);
   }
 
@@ -235,14 +235,14 @@ export class Users {
 
   /** Returns the error that this name or these rules would cause for a new user, or null. */
   check({ name, rules }: UserLine): RuleError | null {
-    return nameError(name) ?? this.newUser(name, -1).apply(rules, this.parts.opensChannels());
+    return nameError(name) ?? this.newUser(name, -1).apply(rules, this.deps.opensChannels());
   }
 
   /** Returns the text that a user with the text `before`, or a new one, would have after these rules, or their error. It changes nothing. */
   textAfter(before: string | undefined, { name, rules }: UserLine): string | RuleError {
     const user = this.newUser(name, -1);
     const error = nameError(name) ?? (before === undefined ? null : user.apply(before.split(' '), false));
-    return error ?? user.apply(rules, this.parts.opensChannels()) ?? user.text;
+    return error ?? user.apply(rules, this.deps.opensChannels()) ?? user.text;
   }
 
   // ---- changes. Each returns null, or an error, in which case nothing has changed.
@@ -255,7 +255,7 @@ export class Users {
       const known = this.read(name);
       const user = this.newUser(name, known?.number ?? this.newNumber());
       if (known !== null) user.replace(known.text);
-      const error = nameError(name) ?? user.apply(rules, this.parts.opensChannels());
+      const error = nameError(name) ?? user.apply(rules, this.deps.opensChannels());
       return error ?? (isSetting || this.hasCapacityFor(user) ? [recordOf(user)] : NO_CAPACITY);
     });
   }
@@ -273,7 +273,7 @@ export class Users {
       const all = names.has(DEFAULT_USER) ? lines : [{ name: DEFAULT_USER, rules: OPEN_TO_ALL }, ...lines];
       for (const { name, rules } of all) {
         const user = this.newUser(name, this.read(name)?.number ?? this.newNumber());
-        const errorText = user.apply(rules, this.parts.opensChannels());
+        const errorText = user.apply(rules, this.deps.opensChannels());
         if (errorText !== null) return errorText;
         records.push(recordOf(user));
       }
@@ -303,7 +303,7 @@ export class Users {
       errorText = decided;
       return [];
     });
-    this.parts.announce();
+    this.deps.announce();
     return hasCapacity ? errorText : NO_CAPACITY;
   }
 }

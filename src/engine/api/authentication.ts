@@ -1,6 +1,6 @@
 /** Logs a session in as a user. */
 import type { User } from '../acl/user.ts';
-import { noteRefusal } from './refusals.ts';
+import { recordRefusal } from './refusals.ts';
 import type { Session } from './session.ts';
 
 export const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
@@ -9,7 +9,7 @@ export const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user 
 export function authenticate(session: Session, name: string, password: Uint8Array, object: string): boolean {
   const user = session.server.users.find(name);
   if (user === null || !user.isOn || !user.acceptsPassword(password)) {
-    noteRefusal(session, 'auth', object, false, name);
+    recordRefusal(session, 'auth', object, false, name);
     return false;
   }
   logIn(session, user);

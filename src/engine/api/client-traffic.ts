@@ -19,7 +19,7 @@ export class ClientTraffic {
   private streak = 0;
 
   /** Notes that the connection has run `commands` on a shard of `owner`. */
-  note(owner: number, commands: number): void {
+  record(owner: number, commands: number): void {
     this.hits += commands * +(owner === this.candidate);
     this.commands += commands;
     this.lastOwner = owner;

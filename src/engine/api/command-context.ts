@@ -28,7 +28,7 @@ import type { KeyVersions } from './key-versions.ts';
 import { LargeValues } from './large-values.ts';
 import { MemoryRules } from './memory-rules.ts';
 import { ModifiedKeys } from './modified-keys.ts';
-import type { Past } from './past.ts';
+import type { ReadView } from './read-view.ts';
 import type { Placement } from './placement.ts';
 import type { RecordSink, RecordWriter } from './record-sink.ts';
 import { Records, type RecordingOperation } from './records.ts';
@@ -43,7 +43,7 @@ const MISSES = COUNTER.keyspaceMisses;
 const DURABILITY_VERSION = PROCESS.durabilityRules;
 const MEMORY_VERSION = PROCESS.memoryRules;
 
-export interface CommandContextParts {
+export interface CommandContextDeps {
   /** The keyspace of each shard. */
   spaces: readonly Keyspace[];
   shardOfSlot: Uint8Array;
@@ -153,7 +153,7 @@ export class CommandContext implements RecordingOperation {
   /** The running command has changed keys that have a history. */
   owesHistory = false;
   /** The running command reads this instead of the present, and `nowMs` is its time. */
-  past: Past | null = null;
+  readView: ReadView | null = null;
   /** The max length of a string, in bytes (proto-max-bulk-len). */
   maxBulkBytes = 0;
   /** The limits of the memory of the shards, for budgets. */
@@ -178,18 +178,18 @@ export class CommandContext implements RecordingOperation {
   /** The running command has named its effects, so the command itself is not recorded. */
   hasExplicitEffects = false;
 
-  constructor(parts: CommandContextParts) {
-    this.spaces = parts.spaces;
-    this.shardOfSlot = parts.shardOfSlot;
-    this.records = new Records(parts.sinks ?? [], parts.stream);
-    this.counters = parts.counters;
-    this.args = parts.args;
-    this.reply = parts.reply;
-    this.random = parts.random32;
-    this.modified = parts.modified ?? new ModifiedKeys();
-    this.keyChanges = parts.keyChanges ?? new KeyChanges(parts.spaces.length);
-    this.ks = parts.spaces[0];
-    this.held = new Int32Array(parts.spaces.length);
+  constructor(deps: CommandContextDeps) {
+    this.spaces = deps.spaces;
+    this.shardOfSlot = deps.shardOfSlot;
+    this.records = new Records(deps.sinks ?? [], deps.stream);
+    this.counters = deps.counters;
+    this.args = deps.args;
+    this.reply = deps.reply;
+    this.random = deps.random32;
+    this.modified = deps.modified ?? new ModifiedKeys();
+    this.keyChanges = deps.keyChanges ?? new KeyChanges(deps.spaces.length);
+    this.ks = deps.spaces[0];
+    this.held = new Int32Array(deps.spaces.length);
   }
 
   get shards(): number {
@@ -458,7 +458,7 @@ export class CommandContext implements RecordingOperation {
   }
 
   findWriteIn(db: number, arg: number): number {
-    if (this.past !== null) return this.findInPast(this.past, db, arg);
+    if (this.readView !== null) return this.findInView(this.readView, db, arg);
     const ks = (this.ks = this.spaces[this.shardOfArg[arg]]);
     const args = this.args;
     if (this.memoryRules !== null && this.writes) this.charge(db, arg);
@@ -468,9 +468,9 @@ export class CommandContext implements RecordingOperation {
     return 0;
   }
 
-  private findInPast(past: Past, db: number, arg: number): number {
+  private findInView(readView: ReadView, db: number, arg: number): number {
     const { buf, starts, ends } = this.args;
-    return past.find(this, this.shardOfArg[arg], db, this.hashes[arg], buf.subarray(starts[arg], ends[arg]));
+    return readView.find(this, this.shardOfArg[arg], db, this.hashes[arg], buf.subarray(starts[arg], ends[arg]));
   }
 
   isExpired(ks: Keyspace, h: number): boolean {
@@ -560,7 +560,7 @@ export class CommandContext implements RecordingOperation {
   /** Starts a record on entry `h` that is not the effect of a command: expiry, eviction. */
   recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter {
     this.changes?.addKey(ks.shard, ks.hashOf(h));
-    this.versions?.noteEntry(ks, db, h);
+    this.versions?.markEntry(ks, db, h);
     return this.records.start(this, ks, db, argc);
   }
 

@@ -31,7 +31,7 @@ export interface CommandSpec extends CommandFacts {
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
   run?: DataHandler;
   /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
-  runInPast?: DataHandler;
+  runInView?: DataHandler;
   session?: SessionHandler;
   subcommands?: CommandSpec[];
 }

@@ -54,9 +54,9 @@ export class KeyVersions {
   }
 
   /** Notes that entry `h` is about to expire or to change without a command. */
-  noteEntry(ks: Keyspace, db: number, h: number): void {
+  markEntry(ks: Keyspace, db: number, h: number): void {
     if (this.process[PROCESS.versioning] === 0) return;
-    this.shards[ks.shard].noteKey(ks.hashOf(h));
+    this.shards[ks.shard].markKey(ks.hashOf(h));
     if (!this.writesHistory) return;
     ks.key(h);
     this.keep(this.entryFor(ks, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd));

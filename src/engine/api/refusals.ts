@@ -17,7 +17,7 @@ const COUNTERS: Readonly<Record<RefusalReason, CounterName>> = {
  * Counts a refusal and adds it to ACL LOG. `object` is the command, key, channel or database, in latin1. `user` is the name with which the client has tried to
  * authenticate.
  */
-export function noteRefusal(
+export function recordRefusal(
   session: Session,
   reason: RefusalReason,
   object: string,

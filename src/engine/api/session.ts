@@ -27,7 +27,7 @@ import type { SlowLog } from '../stats/slow-log.ts';
 import type { ClientState, ClientStates } from './client-state.ts';
 import { ClientTraffic } from './client-traffic.ts';
 import type { HotKeys } from './hot-keys.ts';
-import type { Past, PastOpener } from './past.ts';
+import type { ReadView, ReadViewOpener } from './read-view.ts';
 import type { Placement } from './placement.ts';
 import { REPLY_MODE } from './reply-mode.ts';
 import type { ServerControl } from './server-control.ts';
@@ -61,7 +61,7 @@ export interface ServerContext extends InfoSource {
   readonly scripting: ScriptRuntime;
   readonly snapshotMemory: SnapshotMemoryGauge;
   readonly watches: WatchedKeys;
-  readonly pasts: PastOpener;
+  readonly readViews: ReadViewOpener;
   readonly blocked: WaitingClients;
   /** Pub/sub, client-side caching and MONITOR. */
   readonly pushes: PushHub;
@@ -184,7 +184,7 @@ export class Session implements Listener {
   onceName = '';
   onceNumber = 0;
   /** The past state that the client reads (CLIENT SNAPSHOT), or null if it reads the present. */
-  past: Past | null = null;
+  readView: ReadView | null = null;
   /** The heap memory of its subscriptions, prefixes, watched keys and queued commands. */
   readonly heap = new HeapAccount(clientState);
   readonly traffic = new ClientTraffic();
@@ -216,7 +216,7 @@ export class Session implements Listener {
 
   /** Its requests run in src/engine/dispatch/modes. */
   get hasMode(): boolean {
-    return this.onceNumber !== 0 || this.past !== null;
+    return this.onceNumber !== 0 || this.readView !== null;
   }
 
   /** Uses up CLIENT ONCE when a command has its reply, unless the command only leads up to EXEC. */
@@ -225,9 +225,9 @@ export class Session implements Listener {
     if (this.multi === null && (duringMulti === undefined || duringMulti === 'ends')) this.onceNumber = 0;
   }
 
-  closePast(): void {
-    this.past?.close();
-    this.past = null;
+  closeView(): void {
+    this.readView?.close();
+    this.readView = null;
   }
 
   /** Keeps a feature's state until the connection ends, and returns it. */
@@ -265,7 +265,7 @@ export class Session implements Listener {
   /** It has state in its worker that usually lasts as long as the connection. */
   get isBoundToWorker(): boolean {
     const isListening = this.isSubscriber || this.isMonitor || this.tracking !== null;
-    return isListening || this.past !== null || this.stateList.some((state) => state.isBoundToWorker);
+    return isListening || this.readView !== null || this.stateList.some((state) => state.isBoundToWorker);
   }
 
   /** Its worker keeps nothing for it, so it can move to another one (rule "move in a neutral state"). */
@@ -338,7 +338,7 @@ export class Session implements Listener {
 
   /** Goes back to the state of a new connection (RESET). */
   reset(): void {
-    this.closePast();
+    this.closeView();
     this.leave();
     for (const state of this.stateList) state.reset();
     this.db = 0;

@@ -28,15 +28,15 @@ export class SizeLogs {
   }
 
   /** Records a request of `bytes` bytes if it is large. Nothing is recorded for an unknown command (null). */
-  noteRequest(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
-    this.note(this.requests, 'request', command, args, bytes, client);
+  recordRequest(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
+    this.record(this.requests, 'request', command, args, bytes, client);
   }
 
-  noteReply(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
-    this.note(this.replies, 'reply', command, args, bytes, client);
+  recordReply(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
+    this.record(this.replies, 'reply', command, args, bytes, client);
   }
 
-  private note(
+  private record(
     log: SlowLog,
     what: 'request' | 'reply',
     command: CommandInfo | null,

@@ -94,7 +94,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   private putStaged(isTransaction: boolean): void {
     const { log, staged } = this;
-    if (staged.wrapped > 0) log.noteWrapped(staged.wrapped);
+    if (staged.wrapped > 0) log.markWrapped(staged.wrapped);
     log.select(staged.databaseOf(0));
     if (isTransaction) log.put(MULTI, 0, MULTI.length);
     for (let i = 0; i < staged.count; i++) {

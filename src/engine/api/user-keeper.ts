@@ -13,7 +13,7 @@ export interface UserKeeper {
   /** Carries out a change outside MULTI, closes the connections that it revokes, and answers the session later. `onError` runs before an error reply. */
   change(session: Session, change: UserChange, onError?: () => void): void;
   /** Called when the present users have been written to the file from which the next start reads them. */
-  noteSaved(): void;
+  recordSaved(): void;
 }
 
 export const NOT_IN_TRANSACTION = 'ERR Users that several servers share cannot be changed in a transaction';

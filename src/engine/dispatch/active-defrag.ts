@@ -28,7 +28,7 @@ const SNAPSHOT_SHARE = 1 / 4;
 const STEP_BYTES = 2 ** 20;
 const STOP_BITS = LOADING_BITS | STATE.briefLoad | STATE.shuttingDown;
 
-export interface ActiveDefragParts {
+export interface ActiveDefragDeps {
   access: ShardAccess;
   settings: SettingsStore;
   /** This thread's counters, indexed by COUNTER. */
@@ -58,7 +58,7 @@ export function maxBlocksPerStep(arena: Arena): number {
 export class ActiveDefrag {
   /** The share of this thread's time that the passes get now, in percent. It is 0 if there is nothing to do. */
   private effort = 0;
-  private readonly parts: ActiveDefragParts;
+  private readonly deps: ActiveDefragDeps;
   /** The passes under way, by shard. The first one has the next step. */
   private readonly runs = new Map<number, Run>();
   private readonly floors: Float64Array;
@@ -66,9 +66,9 @@ export class ActiveDefrag {
   private readonly captured = new Set<number>();
   private lastTickMs = 0;
 
-  constructor(parts: ActiveDefragParts) {
-    this.parts = parts;
-    this.floors = new Float64Array(parts.access.spaces.length);
+  constructor(deps: ActiveDefragDeps) {
+    this.deps = deps;
+    this.floors = new Float64Array(deps.access.spaces.length);
   }
 
   /** Returns the interval of ticks that gives the passes their share of the time, or `restingMs` if there is nothing to do. */
@@ -78,7 +78,7 @@ export class ActiveDefrag {
 
   /** Begins the passes that are needed, and continues them for about a millisecond. Returns false if there are none. The thread must hold no latch. */
   tick(): boolean {
-    const { counters, uptimeMs } = this.parts;
+    const { counters, uptimeMs } = this.deps;
     const beganMs = uptimeMs();
     const activeMs = this.effort === 0 ? 0 : beganMs - this.lastTickMs;
     this.lastTickMs = beganMs;
@@ -101,13 +101,13 @@ export class ActiveDefrag {
 
   /** Returns the waste of a shard. Without the latch it is an estimate. */
   private wasteOf(shard: number): number {
-    const { arena } = this.parts.access.spaces[shard];
+    const { arena } = this.deps.access.spaces[shard];
     return Math.max(arena.usedPageBytes() - arena.liveBytes(), 0);
   }
 
   /** Begins and abandons passes. */
   private plan(): void {
-    const { access, settings, owns } = this.parts;
+    const { access, settings, owns } = this.deps;
     const { runs, floors } = this;
     if (!settings.flag('activedefrag')) return runs.clear();
     const ignoredBytes = settings.number('active-defrag-ignore-bytes');
@@ -130,7 +130,7 @@ export class ActiveDefrag {
   }
 
   private begin(shard: number, percent: number): void {
-    const { access, settings } = this.parts;
+    const { access, settings } = this.deps;
     if (percent < settings.number('active-defrag-threshold-lower')) return;
     const pass = new DefragPass(access.spaces[shard]);
     const wasteAtStart = this.wasteOf(shard);
@@ -142,7 +142,7 @@ export class ActiveDefrag {
     let percent = -1;
     for (const run of this.runs.values()) if (this.mayMove(run.shard)) percent = Math.max(percent, run.percent);
     if (percent < 0) return 0;
-    const { settings } = this.parts;
+    const { settings } = this.deps;
     const lower = settings.number('active-defrag-threshold-lower');
     const upper = settings.number('active-defrag-threshold-upper');
     const min = settings.number('active-defrag-cycle-min');
@@ -152,7 +152,7 @@ export class ActiveDefrag {
   }
 
   private mayMove(shard: number): boolean {
-    const { access, settings, isLoading } = this.parts;
+    const { access, settings, isLoading } = this.deps;
     if ((access.stateBits() & STOP_BITS) !== 0 || isLoading(shard)) return false;
     if (!access.spaces[shard].arena.capturing()) return true;
     let keptBytes = access.snapshotMemory.usedBytes() + STEP_BYTES;
@@ -162,7 +162,7 @@ export class ActiveDefrag {
 
   /** Runs one step under the latch. Returns false if that is busy, or if the pass has to wait. */
   private tryStep(run: Run): boolean {
-    const { latches, headers } = this.parts.access;
+    const { latches, headers } = this.deps.access;
     const { shard } = run;
     if (!latches[shard].acquireSpin(SPIN_MICROS)) return false;
     const mayMove = (headers[shard].i32[SHARD.interest] & INTEREST.settling) === 0 && this.mayMove(shard);
@@ -172,7 +172,7 @@ export class ActiveDefrag {
   }
 
   private step(run: Run): void {
-    const { access, settings, counters } = this.parts;
+    const { access, settings, counters } = this.deps;
     const { shard, pass } = run;
     const { arena } = access.spaces[shard];
     const { mover, keyHits, keyMisses } = pass;

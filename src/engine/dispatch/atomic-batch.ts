@@ -239,7 +239,7 @@ export class AtomicBatch {
     this.holdAllLatched();
     const journalled = executor.publish();
     if (journalled) executor.batch.wrote = true;
-    if (journalled) executor.batch.replies?.noteWrite(command);
+    if (journalled) executor.batch.replies?.markWrite(command);
     this.messages?.release();
     this.releaseLatches();
     if (executor.large.active) executor.finishLarge(reply, mark, command);
@@ -259,7 +259,7 @@ export class AtomicBatch {
   releaseLatches(): void {
     this.ctx.isBatch = false;
     this.ctx.mayBlock = true;
-    this.executor.versioned.past = null;
+    this.executor.versioned.readView = null;
     this.releaseFrom(0);
   }
 

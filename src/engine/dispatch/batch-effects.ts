@@ -52,11 +52,11 @@ export class BatchEffects {
   }
 
   /** Notes that a command, whose reply begins at `start`, has published records. */
-  noteWrite(command: CommandInfo, start: number): void {
+  markWrite(command: CommandInfo, start: number): void {
     // A command that reads can only have removed an expired key.
     if (!command.isWrite) return;
     this.wrote = true;
-    this.replies?.noteWrite(command);
+    this.replies?.markWrite(command);
     if (!command.handsOut) this.written.add(start);
   }
 

@@ -426,11 +426,11 @@ export class BlockedClients implements WaitingClients {
     // A timeout shows something too: that the keys were empty.
     for (const { shard } of blocked.requests) {
       executor.batch.touch(shard);
-      executor.batch.replies?.noteUse(shard);
+      executor.batch.replies?.recordUse(shard);
     }
     const start = reply.mark();
-    if (wrote) executor.batch.noteWrite(command, start);
-    if (wrote) executor.batch.replies?.noteServed(session, shards);
+    if (wrote) executor.batch.markWrite(command, start);
+    if (wrote) executor.batch.replies?.recordServed(session, shards);
     const kept = reply.resp;
     reply.resp = session.resp;
     write(reply);

@@ -11,7 +11,7 @@ import { COUNTER } from '../stats/server-counters.ts';
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
 
-export interface CommandLatchParts {
+export interface CommandLatchDeps {
   ctx: CommandContext;
   /** The latch of each shard. */
   latches: readonly Latch[];
@@ -30,12 +30,12 @@ export class CommandLatches {
   private readonly doorbell: Doorbell;
   private readonly wanted: Latch[];
 
-  constructor(parts: CommandLatchParts) {
-    this.ctx = parts.ctx;
-    this.latches = parts.latches;
-    this.latchPriority = parts.latchPriority;
-    this.doorbell = parts.doorbell;
-    this.wanted = parts.latches.slice();
+  constructor(deps: CommandLatchDeps) {
+    this.ctx = deps.ctx;
+    this.latches = deps.latches;
+    this.latchPriority = deps.latchPriority;
+    this.doorbell = deps.doorbell;
+    this.wanted = deps.latches.slice();
   }
 
   /** Takes the latches, and spins briefly for each busy one. Returns false if one stayed busy; then none is held. */

@@ -13,7 +13,7 @@ import type { CommandInfo } from '../api/command-info.ts';
 
 const MINUS = 45;
 
-export interface CommandRepliesParts {
+export interface CommandRepliesDeps {
   server: ServerContext;
   reply: ReplyWriter;
   batch: BatchEffects;
@@ -27,11 +27,11 @@ export class CommandReplies {
   private readonly batch: BatchEffects;
   private readonly scripts: Scripts;
 
-  constructor(parts: CommandRepliesParts) {
-    this.server = parts.server;
-    this.reply = parts.reply;
-    this.batch = parts.batch;
-    this.scripts = parts.scripts;
+  constructor(deps: CommandRepliesDeps) {
+    this.server = deps.server;
+    this.reply = deps.reply;
+    this.batch = deps.batch;
+    this.scripts = deps.scripts;
   }
 
   /** Counts a command that has run, and applies CLIENT REPLY to its reply. */

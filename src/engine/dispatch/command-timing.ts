@@ -32,14 +32,14 @@ import type { LatencyEvent, LatencyEvents } from '../stats/latency-events.ts';
 import type { LatencyHistograms } from '../stats/latency-histograms.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
-import { LoadSamples, type LoadSamplesParts } from './load-samples.ts';
+import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 import type { CommandInfo } from '../api/command-info.ts';
 
 const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
 
-export interface TimingParts extends LoadSamplesParts {
+export interface TimingDeps extends LoadSamplesDeps {
   readonly commandStats: CommandStats;
   readonly latencyHistograms: LatencyHistograms;
   readonly latencyEvents: LatencyEvents;
@@ -64,7 +64,7 @@ export class CommandTiming {
   private readonly warm: Uint8Array;
   private readonly quick: Uint8Array;
   private readonly commands: readonly CommandInfo[];
-  private readonly parts: TimingParts;
+  private readonly deps: TimingDeps;
   private readonly uptimeMs: () => number;
   /** Its shards are those of the last command. */
   private readonly ctx: Pick<CommandContext, 'held' | 'heldCount'>;
@@ -90,7 +90,7 @@ export class CommandTiming {
 
   constructor(
     commands: readonly CommandInfo[],
-    parts: TimingParts,
+    deps: TimingDeps,
     uptimeMs: () => number,
     ctx: Pick<CommandContext, 'held' | 'heldCount'>,
     reply: ReplyWriter,
@@ -99,10 +99,10 @@ export class CommandTiming {
     this.ctx = ctx;
     this.reply = reply;
     this.replyAt = new Int32Array(commands.length);
-    this.samples = new LoadSamples(parts);
+    this.samples = new LoadSamples(deps);
     this.running = running;
     this.commands = commands;
-    this.parts = parts;
+    this.deps = deps;
     this.uptimeMs = uptimeMs;
     this.countdown = new Int32Array(commands.length);
     this.isSampled = new Uint8Array(commands.length);
@@ -113,7 +113,7 @@ export class CommandTiming {
 
   /** Reads the settings. Call it when their epoch has changed. */
   refresh(): void {
-    const { settings } = this.parts;
+    const { settings } = this.deps;
     this.settingsEpoch = settings.epoch;
     this.slowerThanMicros = settings.number('slowlog-log-slower-than');
     this.latencyThresholdMs = settings.number('latency-monitor-threshold');
@@ -135,7 +135,7 @@ export class CommandTiming {
 
   /** Times the first calls again after CONFIG RESETSTAT, so that INFO commandstats shows a time for each command. */
   private checkForReset(): void {
-    const { resets } = this.parts.commandStats;
+    const { resets } = this.deps.commandStats;
     if (resets === this.resets) return;
     this.resets = resets;
     this.warm.fill(WARM_CALLS);
@@ -173,7 +173,7 @@ export class CommandTiming {
   ended(command: CommandInfo, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
     this.running[0] = 0;
     this.segmentTimedMs += ms;
-    this.note(command, args, ms, exact, client, replyBytes);
+    this.record(command, args, ms, exact, client, replyBytes);
   }
 
   /** Returns true if the timed call that has just begun is exact, not a sample. */
@@ -185,8 +185,8 @@ export class CommandTiming {
   endNested(command: CommandInfo, began: number): void {
     const micros = (this.uptimeMs() - began) * 1000;
     const exact = this.countdown[command.id] === 0;
-    this.parts.commandStats.timed(command.id, micros, exact);
-    if (this.isTracking) this.parts.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
+    this.deps.commandStats.timed(command.id, micros, exact);
+    if (this.isTracking) this.deps.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
   }
 
   /** Begins an attempt to run a command that waits. Returns the time for `endWaited`. */
@@ -204,15 +204,15 @@ export class CommandTiming {
   /** Works like `end`, for a command that waited or that another worker forwarded. All of these are timed. */
   endWaited(command: CommandInfo, args: Args, began: number, client: SlowLogClient): void {
     this.running[0] = 0;
-    this.note(command, args, this.uptimeMs() - began, true, client, this.replyBytes(command));
+    this.record(command, args, this.uptimeMs() - began, true, client, this.replyBytes(command));
   }
 
   /** Works like `end` for a blocking command. Serving it took `ms`. */
   endUnblocked(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
-    this.note(command, args, ms, true, client, replyBytes, 'command-unblocking');
+    this.record(command, args, ms, true, client, replyBytes, 'command-unblocking');
   }
 
-  private note(
+  private record(
     command: CommandInfo,
     args: Args,
     ms: number,
@@ -221,31 +221,31 @@ export class CommandTiming {
     replyBytes: number,
     event = eventOf(command),
   ): void {
-    const { parts } = this;
+    const { deps } = this;
     const micros = ms * 1000;
-    parts.commandStats.timed(command.id, micros, exact);
+    deps.commandStats.timed(command.id, micros, exact);
     // A command that only concerns its session leaves the shards of an earlier command in `held`.
     if (!command.hasSessionHandler || command.isScript || command.runsTransaction)
-      parts.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
-    if (this.samples.isOn) this.samples.note(command, args, micros, replyBytes, exact);
+      deps.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
+    if (this.samples.isOn) this.samples.record(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
-    if (parts.settings.epoch !== this.settingsEpoch) this.refresh();
+    if (deps.settings.epoch !== this.settingsEpoch) this.refresh();
     this.checkForReset();
-    if (this.isTracking) parts.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
-    this.noteSlow(command, args, ms, client, event);
+    if (this.isTracking) deps.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
+    this.recordSlow(command, args, ms, client, event);
   }
 
-  private noteSlow(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, event = eventOf(command)): void {
-    const { parts } = this;
+  private recordSlow(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, event = eventOf(command)): void {
+    const { deps } = this;
     const micros = ms * 1000;
     const noted = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
     if (noted && (command.flagBits & FLAG.skip_slowlog) === 0) {
       const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
-      const limits = slowLogLimits(parts.settings, 'slowlog-max-len');
-      parts.slowLog.add(args, isSecret, micros, parts.nowMs(), client, limits);
+      const limits = slowLogLimits(deps.settings, 'slowlog-max-len');
+      deps.slowLog.add(args, isSecret, micros, deps.nowMs(), client, limits);
     }
     if (this.latencyThresholdMs > 0 && ms >= this.latencyThresholdMs) {
-      parts.latencyEvents.add(event, ms, parts.nowMs());
+      deps.latencyEvents.add(event, ms, deps.nowMs());
     }
   }
 
@@ -275,7 +275,7 @@ export class CommandTiming {
     // All calls were timed, so the time was spent in parsing.
     if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
-      if (this.segmentTimedMs === 0) this.noteSlow(this.commands[id], args, untimedMs, client);
+      if (this.segmentTimedMs === 0) this.recordSlow(this.commands[id], args, untimedMs, client);
       return now;
     }
     this.alertUntilMs = now + ALERT_MS;

@@ -26,11 +26,11 @@ import { BlockedClients } from './blocked-clients.ts';
 import { CommandTiming } from './command-timing.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Evictor } from './evictor.ts';
-import { Executor, type ExecutorParts } from './executor.ts';
+import { Executor, type ExecutorDeps } from './executor.ts';
 import type { ThreadFacts } from './gate.ts';
 import { LocalExpiries } from './local-expiries.ts';
 import { MemoryBudget } from './memory-budget.ts';
-import { ClientPasts } from './modes/client-pasts.ts';
+import { ClientViews } from './modes/client-views.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
 import { PipelineReader } from './pipeline-reader.ts';
 import { ReadyKeys } from './ready-keys.ts';
@@ -38,7 +38,7 @@ import type { ReplyLedger } from './reply-ledger.ts';
 import type { WorkerRings } from './ring-transport.ts';
 import { Watches } from './watches.ts';
 
-export interface WorkerParts {
+export interface WorkerDeps {
   commands: CommandTable;
   shared: SharedMemory;
   access: ShardAccess;
@@ -62,20 +62,20 @@ export interface WorkerParts {
   nowMs: () => number;
   /** See Clock.monotonicMs. */
   monotonicMs: () => number;
-  /** See ExecutorParts. */
+  /** See ExecutorDeps. */
   awaitShardTime?: () => void;
   uptimeMs: () => number;
   /** Schedules a call of `blocked.expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
   scheduleBlocked: (atMs: number) => void;
-  awaitJournal: ExecutorParts['awaitJournal'];
-  fail: ExecutorParts['fail'];
-  hidesUserData?: ExecutorParts['hidesUserData'];
+  awaitJournal: ExecutorDeps['awaitJournal'];
+  fail: ExecutorDeps['fail'];
+  hidesUserData?: ExecutorDeps['hidesUserData'];
   /** Creates what session commands see of the thread. */
   makeContext: (
     own: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
-  noteEviction?: (ms: number) => void;
+  recordEviction?: (ms: number) => void;
   /** Creates further sinks of records, besides the journals. It is called once for each CommandContext. */
   otherSinks?: () => RecordSink[];
   /** The replication stream, or null if there can be no replicas (tests). */
@@ -103,10 +103,10 @@ export interface Engine {
 }
 
 /** Returns the parts that all executors of a thread share. */
-export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
-  const { access, shared, rings } = parts;
+export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
+  const { access, shared, rings } = deps;
   return {
-    ...parts,
+    ...deps,
     latches: access.latches,
     headers: access.headers,
     versions: access.versions,
@@ -119,18 +119,18 @@ export function executorParts(parts: WorkerParts): Omit<ExecutorParts, 'ctx'> {
     memory: new MemoryBudget(
       access.spaces,
       access.snapshots,
-      () => parts.scripting.store.storedBytes,
-      () => parts.clients.dynamicBytes(),
+      () => deps.scripting.store.storedBytes,
+      () => deps.clients.dynamicBytes(),
     ),
   };
 }
 
 /** Creates the sinks of records, for one CommandContext. To add a sink, add it here. */
-function recordSinks({ journals, commands, otherSinks }: WorkerParts): RecordSink[] {
+function recordSinks({ journals, commands, otherSinks }: WorkerDeps): RecordSink[] {
   return [new JournalSink(journals, commands), ...(otherSinks?.() ?? [])];
 }
 
-function streamSink({ replication }: WorkerParts): StreamSink | undefined {
+function streamSink({ replication }: WorkerDeps): StreamSink | undefined {
   return replication ? new StreamSink(replication) : undefined;
 }
 
@@ -146,28 +146,28 @@ function propagator(ctx: CommandContext): ServerContext['propagate'] {
 }
 
 /** Creates and connects the engine of one thread: its contexts, executor, dispatcher and evictor. */
-export function createWorker(parts: WorkerParts): Engine {
-  const { access, interests, clients, pushes, rings, cleanup } = parts;
+export function createWorker(deps: WorkerDeps): Engine {
+  const { access, interests, clients, pushes, rings, cleanup } = deps;
   const ctx = new CommandContext({
-    ...parts,
+    ...deps,
     spaces: access.spaces,
     shardOfSlot: access.shardOfSlot,
-    sinks: recordSinks(parts),
-    stream: streamSink(parts),
+    sinks: recordSinks(deps),
+    stream: streamSink(deps),
   });
-  const shared = executorParts(parts);
+  const shared = executorDeps(deps);
   const executor = new Executor({ ...shared, ctx });
   const watches = new Watches(interests, access.latches, clients, cleanup);
   const queues = interests.map((table) => new WaiterQueues(table));
   const blocked = new BlockedClients({
     ...{ queues, latches: access.latches, clients, cleanup, worker: rings.worker },
-    nowMs: parts.monotonicMs,
-    schedule: parts.scheduleBlocked,
+    nowMs: deps.monotonicMs,
+    schedule: deps.scheduleBlocked,
   });
   // Blocked clients need a context of their own, because they are served while another command runs.
   const serving = new CommandContext({
-    ...{ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(parts) },
-    stream: streamSink(parts),
+    ...{ ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(deps) },
+    stream: streamSink(deps),
     modified: ctx.modified,
     keyChanges: ctx.keyChanges,
   });
@@ -175,43 +175,43 @@ export function createWorker(parts: WorkerParts): Engine {
     ...{
       queues,
       clients,
-      users: parts.users,
+      users: deps.users,
       outgoing: blocked.outgoing,
-      uptimeMs: parts.uptimeMs,
-      nowMs: parts.nowMs,
+      uptimeMs: deps.uptimeMs,
+      nowMs: deps.nowMs,
     },
     executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
   });
-  const localExpiries = new LocalExpiries(executor, parts.uptimeMs);
+  const localExpiries = new LocalExpiries(executor, deps.uptimeMs);
   const listeners = new ModificationNotifier(interests, pushes, readyKeys, localExpiries);
   for (const one of [ctx, serving]) {
     one.listeners = listeners;
     one.reads = pushes.reads;
-    one.scripting = parts.scripting;
+    one.scripting = deps.scripting;
   }
-  const pasts = new ClientPasts(access, executor, cleanup, () => rings.wakeSelf());
-  const server = parts.makeContext({
-    pasts,
+  const readViews = new ClientViews(access, executor, cleanup, () => rings.wakeSelf());
+  const server = deps.makeContext({
+    readViews,
     watches,
     blocked,
-    users: parts.users,
+    users: deps.users,
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  const timing = new CommandTiming(parts.commands.byId, server, parts.uptimeMs, ctx, parts.reply, parts.running);
-  const evictor = new Evictor(executor, parts.uptimeMs, parts.noteEviction ?? (() => {}));
+  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, deps.reply, deps.running);
+  const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {
-    ...parts.facts,
+    ...deps.facts,
     // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader decides.
     overMemory: () => executor.memory.isRefusing() && ctx.placement?.leadsAny !== false,
     refuseGrowth: () => ctx.placement?.refuseGrowth() ?? null,
   };
   const dispatcher = new Dispatcher({
-    pasts,
+    readViews,
     stream: server.replication,
-    ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: parts.reply },
-    ...{ latchPriority: access.latchPriority, counters: parts.counters, ownerOf: access.owners.ofShard },
+    ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: deps.reply },
+    ...{ latchPriority: access.latchPriority, counters: deps.counters, ownerOf: access.owners.ofShard },
   });
   return {
     ctx,

@@ -45,7 +45,7 @@ import {
 } from './gate.ts';
 import { hasLongPayload } from './long-payloads.ts';
 import type { MemoryBudget } from './memory-budget.ts';
-import type { ClientPasts } from './modes/client-pasts.ts';
+import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, usesKeys } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { PausedCommands } from './paused-commands.ts';
@@ -69,10 +69,10 @@ const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
 const BATCH_BYTES = 32 * 1024;
 
-export interface DispatcherParts {
+export interface DispatcherDeps {
   server: ServerContext;
   watches: Watches;
-  pasts: ClientPasts;
+  readViews: ClientViews;
   blocked: BlockedClients;
   executor: Executor;
   facts: GateFacts;
@@ -113,7 +113,7 @@ export class Dispatcher {
   readonly transactions: Transactions;
   private readonly blocked: BlockedClients;
   private readonly readyKeys: ReadyKeys;
-  private readonly stream: DispatcherParts['stream'];
+  private readonly stream: DispatcherDeps['stream'];
   readonly replies: CommandReplies;
   readonly transport: RingTransport;
   private readonly paused: PausedCommands;
@@ -125,38 +125,38 @@ export class Dispatcher {
   /** The generation of PROCESS.state when this thread read the users. */
   generation = 0;
 
-  constructor(parts: DispatcherParts) {
-    const { server, executor, reply, counters, timing } = parts;
+  constructor(deps: DispatcherDeps) {
+    const { server, executor, reply, counters, timing } = deps;
     this.server = server;
     this.commands = executor.commands;
     this.executor = executor;
-    this.facts = parts.facts;
+    this.facts = deps.facts;
     this.memory = executor.memory;
-    this.evictor = parts.evictor;
+    this.evictor = deps.evictor;
     this.reply = reply;
     this.pushes = server.pushes;
     this.counters = counters;
     this.timing = timing;
     this.untimedCalls = timing.countdown;
-    this.blocked = parts.blocked;
-    this.readyKeys = parts.readyKeys;
-    this.stream = parts.stream;
-    this.ownerOf = parts.ownerOf;
-    const transactions = (this.transactions = new Transactions(parts));
+    this.blocked = deps.blocked;
+    this.readyKeys = deps.readyKeys;
+    this.stream = deps.stream;
+    this.ownerOf = deps.ownerOf;
+    const transactions = (this.transactions = new Transactions(deps));
     const { atomicBatch, modes } = transactions;
-    const scripts = (this.scripts = new Scripts({ ...parts, atomicBatch, modes, runtime: server.scripting }));
+    const scripts = (this.scripts = new Scripts({ ...deps, atomicBatch, modes, runtime: server.scripting }));
     transactions.scripts = scripts;
     const replies = (this.replies = new CommandReplies({ server, reply, scripts, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.add(session, command, args, session.tracks);
-    this.blocked.attach({ ...parts, replies, runAgain });
-    this.pipelineBatch = new PipelineBatch({ ...parts, replies, commandStats: server.commandStats, host: this });
-    const transport = (this.transport = new RingTransport(parts.rings));
+    this.blocked.attach({ ...deps, replies, runAgain });
+    this.pipelineBatch = new PipelineBatch({ ...deps, replies, commandStats: server.commandStats, host: this });
+    const transport = (this.transport = new RingTransport(deps.rings));
     this.paused = new PausedCommands(counters);
     const { reads } = server.pushes;
-    const forwarded = (this.forwarded = new ForwardedCommands({ ...parts, transport, replies, reads }));
+    const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies, reads }));
     this.waiting = new WaitingCommands({
-      ...{ ...parts, transport, replies, forwarded, transactions, scripts },
+      ...{ ...deps, transport, replies, forwarded, transactions, scripts },
       dispatchAgain: this.dispatchAgain,
     });
   }
@@ -261,7 +261,7 @@ export class Dispatcher {
       }
       return this.replies.finish(session, command, start);
     }
-    this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
+    this.pushes.reads.begin(session, session.tracking !== null && this.consumeTrackingChoice(session));
     const shard = this.executor.router.route(command, args, session.db);
     if (shard < SEVERAL_SHARDS) return this.replies.refuse(session, command, routeError(shard), start);
     if (shard >= 0) this.countUse(session, shard, 1);
@@ -297,7 +297,7 @@ export class Dispatcher {
 
   /** Parks a request that the placement holds or must confirm. It runs from WaitingCommands, which keeps these checks off the usual path. */
   private hold(session: Session, command: Command, args: Args): typeof PARKED {
-    this.waiting.add(session, command, args, session.tracking !== null && this.takesTracks(session));
+    this.waiting.add(session, command, args, session.tracking !== null && this.consumeTrackingChoice(session));
     return PARKED;
   }
 
@@ -317,7 +317,7 @@ export class Dispatcher {
     const owner = this.ownerOf[shard];
     this.counters[SINGLE_SHARD_COMMANDS] += commands;
     this.counters[OWNER_COMMANDS] += commands * +(owner === this.transport.worker);
-    session.traffic.note(owner, commands);
+    session.traffic.record(owner, commands);
   }
 
   /** Counts the script or transaction that has just run, if it used a single shard. */
@@ -363,7 +363,7 @@ export class Dispatcher {
     began: number,
     start: number,
   ): Verdict {
-    this.pushes.reads.begin(session, session.tracking !== null && this.takesTracks(session));
+    this.pushes.reads.begin(session, session.tracking !== null && this.consumeTrackingChoice(session));
     this.executor.gateBits = bits & PROCESS_BITS;
     const runner = command.isScript ? this.scripts : this.transactions.modes;
     if (runner.run(session, command, args, this.reply, false, false) !== DONE) return this.wait(session, command, args);
@@ -373,7 +373,7 @@ export class Dispatcher {
   }
 
   /** Returns true if the keys that the command reads must be tracked. Uses up the client's CLIENT CACHING. */
-  private takesTracks(session: Session): boolean {
+  private consumeTrackingChoice(session: Session): boolean {
     const { tracks } = session;
     session.tracking!.caching = null;
     return tracks;

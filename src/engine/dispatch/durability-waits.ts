@@ -10,7 +10,7 @@ import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 
 /** Sets `waits`, by shard, for a command that is about to run. The first `keys` elements of `keyArgs` are the arguments that are keys. */
-export function noteWaits(
+export function recordWaits(
   ctx: CommandContext,
   journals: readonly Journal[],
   command: Command,

@@ -80,7 +80,7 @@ export class Evictor implements ShardLimits {
   private readonly ctx: CommandContext;
   private readonly budget: MemoryBudget;
   private readonly uptimeMs: () => number;
-  private readonly noteMs: (ms: number) => void;
+  private readonly recordMs: (ms: number) => void;
   /** The eviction for maxmemory. */
   private readonly general: Eviction;
   private policy: EvictionPolicy | null = null;
@@ -90,14 +90,14 @@ export class Evictor implements ShardLimits {
   /** The shard whose latch is held, or -1. */
   private latched = -1;
 
-  /** `noteMs` gets the duration of each eviction cycle. */
-  constructor(executor: Executor, uptimeMs: () => number, noteMs: (ms: number) => void) {
+  /** `recordMs` gets the duration of each eviction cycle. */
+  constructor(executor: Executor, uptimeMs: () => number, recordMs: (ms: number) => void) {
     this.executor = executor;
     this.ctx = executor.ctx;
     this.budget = executor.memory;
     this.general = { limit: executor.memory, keys: new KeySampler(this.ctx, null) };
     this.uptimeMs = uptimeMs;
-    this.noteMs = noteMs;
+    this.recordMs = recordMs;
   }
 
   /** Sets the policy of maxmemory, which is also that of rules without their own. */
@@ -187,7 +187,7 @@ export class Evictor implements ShardLimits {
     const spare = Math.min(MAX_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
     this.evictUntil(eviction, bytes + spare, began + this.timeoutMs);
     this.leave();
-    this.noteMs(this.uptimeMs() - began);
+    this.recordMs(this.uptimeMs() - began);
   }
 
   /** Returns true if `bytes` more fit, for any key, and no index must catch up first. Evicts for maxmemory first if that is needed. */

@@ -33,9 +33,9 @@ import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import { BatchEffects } from './batch-effects.ts';
-import { CommandLatches, type CommandLatchParts } from './command-latches.ts';
-import { noteWaits } from './durability-waits.ts';
-import { type HugeWriteParts, HugeWrites, MIN_HUGE_VALUE_BYTES } from './huge-writes.ts';
+import { CommandLatches, type CommandLatchDeps } from './command-latches.ts';
+import { recordWaits } from './durability-waits.ts';
+import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './huge-writes.ts';
 import { KeyLocks } from './key-locks.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 import { VersionedCommands } from './modes/versioned-commands.ts';
@@ -60,7 +60,7 @@ const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 /** Memory that commands with the flag `denyoom` leave to the others (EXPIRE, RENAME, LTRIM …). */
 const EMERGENCY_BYTES = 1 << 20;
 
-export interface ExecutorParts extends CommandLatchParts, HugeWriteParts {
+export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   /** Returns true if the errors of records must not name keys. Without it they do. */
   hidesUserData?: () => boolean;
   commands: CommandTable;
@@ -120,31 +120,31 @@ export class Executor {
   private readonly usage: KeyUsage;
   readonly hidesUserData: () => boolean;
 
-  constructor(parts: ExecutorParts) {
-    this.hidesUserData = parts.hidesUserData ?? (() => false);
-    const { ctx } = parts;
+  constructor(deps: ExecutorDeps) {
+    this.hidesUserData = deps.hidesUserData ?? (() => false);
+    const { ctx } = deps;
     this.ctx = ctx;
-    this.commands = parts.commands;
-    this.router = new ShardRouter(ctx, parts.hasher);
-    this.latching = new CommandLatches(parts);
-    this.locks = new KeyLocks(ctx, this.router, parts.interests);
-    this.batch = parts.batch ?? new BatchEffects(parts.latches.length);
-    this.shown = new ShownKeys(ctx, parts.journals, this.router, this.batch);
-    ctx.versions = new KeyVersions(ctx, parts.versions, parts.process);
+    this.commands = deps.commands;
+    this.router = new ShardRouter(ctx, deps.hasher);
+    this.latching = new CommandLatches(deps);
+    this.locks = new KeyLocks(ctx, this.router, deps.interests);
+    this.batch = deps.batch ?? new BatchEffects(deps.latches.length);
+    this.shown = new ShownKeys(ctx, deps.journals, this.router, this.batch);
+    ctx.versions = new KeyVersions(ctx, deps.versions, deps.process);
     this.versioned = new VersionedCommands(this, ctx.versions);
-    this.memory = parts.memory;
+    this.memory = deps.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;
-    this.huge = new HugeWrites(parts);
-    this.awaitJournal = parts.awaitJournal;
-    this.fail = parts.fail;
-    this.journals = parts.journals;
-    this.headers = parts.headers;
-    this.f64s = ctx.headerTimes = parts.headers.map((header) => header.f64);
-    this.time = new ShardTime(parts, this.f64s);
-    this.awaitShardTime = parts.awaitShardTime;
-    this.stateWords = ctx.process = parts.process;
-    ctx.headerWords = parts.headers.map((header) => header.i32);
+    this.huge = new HugeWrites(deps);
+    this.awaitJournal = deps.awaitJournal;
+    this.fail = deps.fail;
+    this.journals = deps.journals;
+    this.headers = deps.headers;
+    this.f64s = ctx.headerTimes = deps.headers.map((header) => header.f64);
+    this.time = new ShardTime(deps, this.f64s);
+    this.awaitShardTime = deps.awaitShardTime;
+    this.stateWords = ctx.process = deps.process;
+    ctx.headerWords = deps.headers.map((header) => header.i32);
   }
 
   // ---- a single command
@@ -211,7 +211,7 @@ export class Executor {
     }
     const start = reply.pos;
     this.runCommand(command, args, reply);
-    if (this.publish()) batch.noteWrite(command, start);
+    if (this.publish()) batch.markWrite(command, start);
     this.latching.release();
     if (this.large.active) this.finishLarge(reply, start, command);
     return DONE;
@@ -236,14 +236,14 @@ export class Executor {
     const mutations = this.mutations();
     const { changes } = ctx;
     const additions = changes === null ? 0 : changes.additions;
-    if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.noteRecord(command, args);
+    if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.markRecord(command, args);
     try {
       if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.capacityError);
       else if (this.stateWords[VERSIONING] !== 0) this.versioned.run(command, args, reply);
       else command.run!(ctx, args, reply);
       if (ctx.listening !== 0) this.signalUnsignalled(command, args, signalled);
-      if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.noteReads(command, args, ctx.reads);
-      if (changes !== null) this.shown.note(command, args, changes, additions);
+      if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.recordReads(command, args, ctx.reads);
+      if (changes !== null) this.shown.record(command, args, changes, additions);
       ctx.stageEffects(command);
     } catch (error) {
       if (this.mutations() !== mutations || ctx.hasExplicitEffects) this.poison(error);
@@ -363,17 +363,17 @@ export class Executor {
   }
 
   /** Tracks the keys that the command has read, for client-side caching (rule "one order for pushes", rule "durable before visible"). */
-  private noteReads(command: Command, args: Args, reads: ReadTracking): void {
+  private recordReads(command: Command, args: Args, reads: ReadTracking): void {
     if ((command.flagBits & READONLY) === 0) return;
     const { ctx, router } = this;
     const keys = router.keysOf(command, args);
     for (let i = 0; i < keys; i++) {
       const arg = router.keyArgs[i];
-      reads.note(ctx.shardOfArg[arg], ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);
+      reads.record(ctx.shardOfArg[arg], ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg]);
     }
   }
 
-  /** Works like noteReads for a command that this thread forwards to another worker. */
+  /** Works like recordReads for a command that this thread forwards to another worker. */
   rememberReads(command: Command, args: Args, reads: ReadTracking, listener: Listener): void {
     if ((command.flagBits & READONLY) === 0) return;
     const { ctx, router } = this;
@@ -391,7 +391,7 @@ export class Executor {
     const { ctx, router, batch } = this;
     for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
     const keys = router.keysOf(command, args);
-    noteWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
+    recordWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
   }
 
   // ---- time

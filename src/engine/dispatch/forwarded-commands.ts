@@ -29,7 +29,7 @@ import type { RingTransport } from './ring-transport.ts';
 
 const REPLY_TOO_LONG = 'ERR the reply is too long to be passed on between threads';
 
-export interface ForwardedCommandsParts {
+export interface ForwardedCommandsDeps {
   transport: RingTransport;
   executor: Executor;
   reply: ReplyWriter;
@@ -41,13 +41,13 @@ export interface ForwardedCommandsParts {
 
 /** Both roles of one worker: it forwards the commands of its clients, and replies to those of other workers. */
 export class ForwardedCommands {
-  private readonly parts: ForwardedCommandsParts;
+  private readonly deps: ForwardedCommandsDeps;
   /** The sessions that wait for a reply, by request number. */
   private readonly sessions: (Session | null)[] = [];
   private readonly freeRequests: number[] = [];
 
-  constructor(parts: ForwardedCommandsParts) {
-    this.parts = parts;
+  constructor(deps: ForwardedCommandsDeps) {
+    this.deps = deps;
   }
 
   /** No reply is outstanding. */
@@ -57,7 +57,7 @@ export class ForwardedCommands {
 
   /** Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a message. */
   forward(session: Session, command: Command, args: Args, owner: number): boolean {
-    const { transport, executor, reads, counters } = this.parts;
+    const { transport, executor, reads, counters } = this.deps;
     if (forwardMessageBytes(args) > transport.maxMessageBytes(owner)) return false;
     const tracks = reads.readerWorker >= 0;
     if (tracks) executor.rememberReads(command, args, reads, session);
@@ -73,7 +73,7 @@ export class ForwardedCommands {
 
   /** Handles a REPLY: the client gets it as if the command had run here. */
   onReply(buf: Buffer, start: number, end: number): void {
-    const { executor, reply, replies } = this.parts;
+    const { executor, reply, replies } = this.deps;
     const request = buf.readUInt32LE(start);
     const session = this.sessions[request];
     this.sessions[request] = null;
@@ -83,7 +83,7 @@ export class ForwardedCommands {
     for (let i = replyShards(buf, start) - 1; i >= 0; i--)
       executor.batch.touch(replyShard(buf, start, i), replyPosition(buf, start, i));
     const mark = reply.mark();
-    if (replyWrote(buf, start)) executor.batch.noteWrite(command, mark);
+    if (replyWrote(buf, start)) executor.batch.markWrite(command, mark);
     const bytesStart = replyBytesStart(buf, start);
     if (bytesStart === end) reply.cut(1);
     else reply.raw(buf, bytesStart, end);
@@ -96,7 +96,7 @@ export class ForwardedCommands {
    * the changes that it shows are durable. A reply that is cut travels as an empty one.
    */
   sendReply(worker: number, request: number, start: number): void {
-    const { transport, executor, reply } = this.parts;
+    const { transport, executor, reply } = this.deps;
     const { touched, touchedCount, shown, wrote } = executor.batch;
     if (reply.isCut) reply.rewind(start);
     if (replyMessageBytes(touchedCount, reply.pos - start) > transport.maxMessageBytes(worker)) {

@@ -14,7 +14,7 @@ import type { CommandContext } from '../api/command-context.ts';
 /** A further copy of a shorter value is small beside what the process needs anyway. */
 export const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;
 
-export interface HugeWriteParts {
+export interface HugeWriteDeps {
   ctx: CommandContext;
   /** It is empty in programs that only read files. */
   journals: readonly Journal[];
@@ -26,11 +26,11 @@ export interface HugeWriteParts {
 
 /** The steps around the allocation of huge values. Call `prepare` for each value under the latches, and `finish` after their release. */
 export class HugeWrites {
-  private readonly parts: HugeWriteParts;
+  private readonly deps: HugeWriteDeps;
   private readonly prepared: { arena: Arena; bytes: number }[] = [];
 
-  constructor(parts: HugeWriteParts) {
-    this.parts = parts;
+  constructor(deps: HugeWriteDeps) {
+    this.deps = deps;
   }
 
   /**
@@ -38,7 +38,7 @@ export class HugeWrites {
    * then changed. They would wait after the string is replaced anyway, but with the memory in use.
    */
   announce(args: Args, keyArg: number, shard: number, db: number): void {
-    const { ctx, snapshots } = this.parts;
+    const { ctx, snapshots } = this.deps;
     // Records of another server or of a log have been acknowledged already.
     if (snapshots?.[shard].isCapturing !== true || ctx.isRecord) return;
     const space = ctx.spaces[shard];
@@ -52,14 +52,14 @@ export class HugeWrites {
 
   /** Frees the blocks of the shard's journal, so that those of the last huge record form one run again. */
   prepare(shard: number, bytes: number): void {
-    this.parts.journals[shard]?.releaseWritten();
-    this.prepared.push({ arena: this.parts.ctx.spaces[shard].arena, bytes });
+    this.deps.journals[shard]?.releaseWritten();
+    this.prepared.push({ arena: this.deps.ctx.spaces[shard].arena, bytes });
   }
 
   /** Returns as many free pages to the system as the values are about to touch. Free pages that are left were too scattered for them. */
   finish(): void {
     if (this.prepared.length === 0) return;
-    const discard = this.parts.pageDiscarder?.() ?? null;
+    const discard = this.deps.pageDiscarder?.() ?? null;
     for (const { arena, bytes } of this.prepared.splice(0)) {
       for (let left = bytes, freed = 1; discard !== null && left > 0 && freed > 0; left -= freed)
         freed = arena.pool.purge(Math.min(left, PURGE_STEP_BYTES), discard);

@@ -17,7 +17,7 @@ const LONG_MICROS = 15;
 /** The first timed calls are all charged, so that a server with few commands shows them. */
 const FIRST_CALLS = 256;
 
-export interface LoadSamplesParts {
+export interface LoadSamplesDeps {
   readonly settings: SettingsStore;
   readonly slotLoads: SlotLoads;
   readonly hotKeys: HotKeys;
@@ -25,23 +25,23 @@ export interface LoadSamplesParts {
 
 /** One worker's sampler. Call `refresh` after settings have changed; `isOn` says whether anybody wants samples. */
 export class LoadSamples {
-  private readonly parts: LoadSamplesParts;
+  private readonly deps: LoadSamplesDeps;
   private countsSlots = false;
   private firstCallsLeft = FIRST_CALLS;
   private untilSample = 0;
   private random = 1;
   private positions = new Int32Array(64);
 
-  constructor(parts: LoadSamplesParts) {
-    this.parts = parts;
+  constructor(deps: LoadSamplesDeps) {
+    this.deps = deps;
   }
 
   refresh(): void {
-    this.countsSlots = this.parts.settings.flag('cluster-slot-stats-enabled');
+    this.countsSlots = this.deps.settings.flag('cluster-slot-stats-enabled');
   }
 
   get isOn(): boolean {
-    return this.countsSlots || this.parts.hotKeys.takesSamples;
+    return this.countsSlots || this.deps.hotKeys.takesSamples;
   }
 
   /**
@@ -54,7 +54,7 @@ export class LoadSamples {
   }
 
   /** Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped here. */
-  note(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
+  record(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
     let calls = SAMPLE_EVERY;
     if (exact && (micros >= LONG_MICROS * args.count || this.firstCallsLeft > 0)) {
       if (this.firstCallsLeft > 0) this.firstCallsLeft--;
@@ -68,7 +68,7 @@ export class LoadSamples {
 
   /** Charges a call to its slots and keys. The keys of a command share its cost equally. */
   private charge(command: CommandInfo, args: Args, micros: number, bytesOut: number, calls: number): void {
-    const { slotLoads, hotKeys } = this.parts;
+    const { slotLoads, hotKeys } = this.deps;
     const bytesIn = requestBytes(args);
     if (hotKeys.takesSamples) hotKeys.add(command, args, micros, bytesIn + bytesOut, calls);
     if (!this.countsSlots) return;

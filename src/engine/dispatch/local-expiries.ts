@@ -42,7 +42,7 @@ export class LocalExpiries {
   }
 
   /** Notes that a client has changed the key buf[start, end). The latch must be held. */
-  note(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): void {
+  record(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = ks.find(db, hash, buf, start, end);
     const expiry = h === 0 ? -1 : ks.expiryOf(h);
     if (expiry < 0 && this.expiries.size === 0) return;

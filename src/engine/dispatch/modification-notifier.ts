@@ -38,7 +38,7 @@ export class ModificationNotifier implements ChangeListeners {
     if (this.watchesIn(ctx, ks.shard)) this.tables[ks.shard].flushing(db);
     this.pushes.changes.forgetShard(ks.shard);
     const { anyTracking } = this.pushes.changes;
-    if (waitersIn(ctx, ks.shard) && this.readyKeys.flushing(ks.shard, db)) noteReady(ctx, ks, db);
+    if (waitersIn(ctx, ks.shard) && this.readyKeys.flushing(ks.shard, db)) recordReady(ctx, ks, db);
     if (this.flushed || !anyTracking) return;
     this.flushed = true;
     // Without a modified key, `touched` would not be called.
@@ -48,8 +48,8 @@ export class ModificationNotifier implements ChangeListeners {
   swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void {
     if (this.watchesIn(ctx, ks.shard)) this.tables[ks.shard].swapping(a, b, ctx.nowMs);
     if (!waitersIn(ctx, ks.shard)) return;
-    if (this.readyKeys.swapping(ks.shard, a, b)) noteReady(ctx, ks, a);
-    if (b < ks.databases && this.readyKeys.swapping(ks.shard, b, a)) noteReady(ctx, ks, b);
+    if (this.readyKeys.swapping(ks.shard, a, b)) recordReady(ctx, ks, a);
+    if (b < ks.databases && this.readyKeys.swapping(ks.shard, b, a)) recordReady(ctx, ks, b);
   }
 
   touched(ctx: CommandContext): void {
@@ -71,7 +71,7 @@ export class ModificationNotifier implements ChangeListeners {
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
       if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.obeysUpstream)
-        this.localExpiries.note(ks, modified.dbs[i], hash, modified.bytes, start, end);
+        this.localExpiries.record(ks, modified.dbs[i], hash, modified.bytes, start, end);
       const by = isByServer(event) ? -1 : this.pushes.reads.client;
       this.pushes.changes.changed(
         ks.shard,
@@ -111,7 +111,7 @@ function isByServer(event: KeyEvent | null): boolean {
 }
 
 /** Makes sure that `touched` is called, which serves the blocked clients. */
-function noteReady(ctx: CommandContext, ks: Keyspace, db: number): void {
+function recordReady(ctx: CommandContext, ks: Keyspace, db: number): void {
   ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
 }
 

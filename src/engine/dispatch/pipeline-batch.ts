@@ -116,7 +116,7 @@ export class PipelineBatch {
     const { commands, args: all, count } = pipeline;
     const first = commands[from];
     const second = commands[from + 1];
-    if (!this.fits(first, all[from]) || !this.fits(second, all[from + 1]) || !this.mayRun(session)) return 0;
+    if (!this.isBatchable(first, all[from]) || !this.isBatchable(second, all[from + 1]) || !this.sessionAllowsBatch(session)) return 0;
     this.stateBits = this.facts.stateBits();
     if ((this.stateBits & (first!.gateBits | second!.gateBits)) !== 0) return 0;
     if ((this.stateBits & GENERATION_BITS) !== this.host.generation) this.host.renew(this.stateBits);
@@ -128,7 +128,7 @@ export class PipelineBatch {
       const shard = all[i].keyShard;
       if (!this.host.admitsBatch(shard) || !this.open(session, shard, all[i])) break;
       i = this.underLatch(session, pipeline, i, stopAt, shard);
-    } while (this.continues && i < count && this.goes(session, commands[i], all[i]));
+    } while (this.continues && i < count && this.canJoin(session, commands[i], all[i]));
     return i - from;
   }
 
@@ -167,7 +167,7 @@ export class PipelineBatch {
         executor.isStateUnchanged() &&
         this.lastEndedMs - this.firstBeganMs <= MAX_MS &&
         reply.pos <= stopAt;
-    } while (continues && i < count && all[i].keyShard === shard && this.goes(session, commands[i], all[i]));
+    } while (continues && i < count && all[i].keyShard === shard && this.canJoin(session, commands[i], all[i]));
     latch.release();
     this.continues = continues;
     if (i > from) this.finish(session, pipeline, from, i, start, failed);
@@ -198,9 +198,9 @@ export class PipelineBatch {
     }
   }
 
-  private goes(session: Session, command: Command | null, args: Args): boolean {
+  private canJoin(session: Session, command: Command | null, args: Args): boolean {
     return (
-      this.fits(command, args) && (this.stateBits & command!.gateBits) === 0 && this.isAllowed(session, command!, args)
+      this.isBatchable(command, args) && (this.stateBits & command!.gateBits) === 0 && this.isAllowed(session, command!, args)
     );
   }
 
@@ -211,7 +211,7 @@ export class PipelineBatch {
   }
 
   /** Returns true if this command can be part of a batch. */
-  private fits(command: Command | null, args: Args): boolean {
+  private isBatchable(command: Command | null, args: Args): boolean {
     return (
       command?.fitsPipelineBatch === true &&
       args.located !== 0 &&
@@ -221,7 +221,7 @@ export class PipelineBatch {
   }
 
   /** Runs the checks of the gate that depend on the session. */
-  private mayRun(session: Session): boolean {
+  private sessionAllowsBatch(session: Session): boolean {
     return (
       session.authenticated &&
       session.multi === null &&
@@ -273,6 +273,6 @@ export class PipelineBatch {
     ctx.beginNext(args);
     const start = reply.pos;
     executor.runCommand(command, args, reply);
-    if (executor.publish()) executor.batch.noteWrite(command, start);
+    if (executor.publish()) executor.batch.markWrite(command, start);
   }
 }

@@ -11,11 +11,11 @@ export interface ReplyLedger {
   /** The reply to a write of which nobody knows whether it is committed. */
   readonly unknownOutcome: Buffer;
   /** Notes that the running command uses this shard. It is called under the shard's latch. */
-  noteUse(shard: number): void;
+  recordUse(shard: number): void;
   /** Notes that the running command has just published records. */
-  noteWrite(command: CommandInfo): void;
+  markWrite(command: CommandInfo): void;
   /** Notes that another command has served a blocked client, which has written in one of these shards. */
-  noteServed(session: Session, shards: readonly number[]): void;
+  recordServed(session: Session, shards: readonly number[]): void;
   /** Notes that a command on data has ended. Its reply is [start, end) of the reply buffer. */
   add(session: Session, start: number, end: number): void;
   /** Notes that the reply at `start` is that of an EXEC which has run in an earlier batch. */

@@ -12,7 +12,7 @@ import {
   findDenial,
   nextDatabase,
 } from '../api/permission.ts';
-import { noteRefusal } from '../api/refusals.ts';
+import { recordRefusal } from '../api/refusals.ts';
 import type { Session } from '../api/session.ts';
 import type { CommandInfo } from '../api/command-info.ts';
 
@@ -70,7 +70,7 @@ function refuse(
   if (denial === ALLOWED) return null;
   const ownError = unnamedKeysError(command, args, denial);
   if (ownError !== null) return ownError;
-  note(session, command, args, denial, wording === IN_SCRIPT);
+  record(session, command, args, denial, wording === IN_SCRIPT);
   return wording(user, command, denial);
 }
 
@@ -79,9 +79,9 @@ function unnamedKeysError(command: CommandInfo, args: Args, denial: number): str
   return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
 }
 
-function note(session: Session, command: CommandInfo, args: Args, denial: number, inScript: boolean): void {
+function record(session: Session, command: CommandInfo, args: Args, denial: number, inScript: boolean): void {
   const part = deniedPart(denial);
-  if (part === DENIED.command) return noteRefusal(session, 'command', command.shownName, inScript);
+  if (part === DENIED.command) return recordRefusal(session, 'command', command.shownName, inScript);
   const name = args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);
-  noteRefusal(session, part === DENIED.key ? 'key' : part === DENIED.database ? 'database' : 'channel', name, inScript);
+  recordRefusal(session, part === DENIED.key ? 'key' : part === DENIED.database ? 'database' : 'channel', name, inScript);
 }

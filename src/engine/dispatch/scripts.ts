@@ -302,7 +302,7 @@ export class Scripts implements ScriptHost {
     const { executor } = this;
     for (let arg = FIRST_KEY; arg < FIRST_KEY + called.keys; arg++) {
       const shard = executor.router.locateAhead(args, arg);
-      if (shard >= 0) executor.ctx.reads!.note(shard, args.keyHash, args.buf, args.starts[arg], args.ends[arg]);
+      if (shard >= 0) executor.ctx.reads!.record(shard, args.keyHash, args.buf, args.starts[arg], args.ends[arg]);
     }
     args.located = 0;
   }
@@ -396,7 +396,7 @@ export class Scripts implements ScriptHost {
     const start = reply.pos;
     const { timing } = this;
     const began = --timing.countdown[command.id] < 0 ? timing.begin(command.id) : 0;
-    if (command.isWrite && !this.noteWrite()) return false;
+    if (command.isWrite && !this.markWrite()) return false;
     if (command.session !== null) {
       // A published message cannot be undone.
       if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
@@ -458,8 +458,8 @@ export class Scripts implements ScriptHost {
   }
 
   /** Notes that the script writes. Returns false if it was killed a moment ago. */
-  private noteWrite(): boolean {
-    return (this.wrote ||= this.runtime.store.noteWrite(this.server.thread));
+  private markWrite(): boolean {
+    return (this.wrote ||= this.runtime.store.markWrite(this.server.thread));
   }
 
   /** Returns the error if the script may not run this command now, or null. */

@@ -21,7 +21,7 @@ const AHEAD_BUDGET_MS = 10;
 /** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps its expiry time. */
 const HIDDEN_DELAY_MS = 1000;
 
-export interface ShardMaintenanceParts {
+export interface ShardMaintenanceDeps {
   ctx: CommandContext;
   time: ShardTime;
   latches: readonly Latch[];
@@ -41,17 +41,17 @@ export interface ShardMaintenanceParts {
 
 /** Does one thread's periodic work on its shards, within a time budget for each tick. */
 export class ShardMaintenance {
-  private readonly parts: ShardMaintenanceParts;
+  private readonly deps: ShardMaintenanceDeps;
   /** The shard that this tick begins with. */
   private first = 0;
 
-  constructor(parts: ShardMaintenanceParts) {
-    this.parts = parts;
+  constructor(deps: ShardMaintenanceDeps) {
+    this.deps = deps;
   }
 
   /** Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns true if there is more to do at once. */
   tick(nowMs: number): boolean {
-    const { latches, owns, isAbandoned, uptimeMs, time } = this.parts;
+    const { latches, owns, isAbandoned, uptimeMs, time } = this.deps;
     const beganMs = uptimeMs();
     let more = false;
     // Each tick begins with another shard, because one shard can use up a tick.
@@ -73,7 +73,7 @@ export class ShardMaintenance {
    * Returns the earliest expiry time in the owned shards in unix ms, or 0 if a latch is busy. It reads all databases, so it is meant for idle mode.
    */
   nextExpiry(): number {
-    const { ctx, latches, owns, process } = this.parts;
+    const { ctx, latches, owns, process } = this.deps;
     let next = Number.POSITIVE_INFINITY;
     if ((process[PROCESS.state] & STATE.replica) !== 0) return next;
     for (const [shard, latch] of latches.entries()) {
@@ -89,7 +89,7 @@ export class ShardMaintenance {
 
   /** Maintains a shard for one slice. Returns true if there is more to do, and false if there is not or the latch is busy. */
   private slice(shard: number, nowMs: number): boolean {
-    const { ctx, headers, latches, process, time } = this.parts;
+    const { ctx, headers, latches, process, time } = this.deps;
     // Keys must not expire before all records are replayed: a later record can remove the expiry time.
     if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
     const latch = latches[shard];
@@ -118,7 +118,7 @@ export class ShardMaintenance {
     const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
     ks.arena.trim();
-    this.parts.trimLogs?.(shard);
+    this.deps.trimLogs?.(shard);
     // A load has sized the tables for keys that are still to come.
     const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
@@ -128,7 +128,7 @@ export class ShardMaintenance {
 
   /** Forgets tracked keys beyond tracking-table-max-keys. Returns true if there may be more. */
   private evictTracked(shard: number): boolean {
-    const { reads } = this.parts.ctx;
+    const { reads } = this.deps.ctx;
     if (reads === null) return false;
     let evicted = 0;
     while (evicted < STEPS_PER_SLICE && reads.evict(shard)) evicted++;
@@ -137,7 +137,7 @@ export class ShardMaintenance {
 
   /** Removes expired keys and hash fields, earliest first. */
   private expire(shard: number, now: number): boolean {
-    const { args, ctx, process, reply } = this.parts;
+    const { args, ctx, process, reply } = this.deps;
     const state = process[PROCESS.state];
     if ((state & (STATE.loading | STATE.replica | WAIT_BITS)) !== 0) return false;
     const ks = ctx.spaces[shard];
@@ -166,8 +166,8 @@ export class ShardMaintenance {
   }
 
   private expired(more: boolean): boolean {
-    this.parts.ctx.stageEffects(null);
-    this.parts.ctx.publish();
+    this.deps.ctx.stageEffects(null);
+    this.deps.ctx.publish();
     return more;
   }
 }

@@ -24,7 +24,7 @@ export const TOLERANCE_MS = 50;
 /** A master that has no clients notices a step of its clock within a second. */
 export const DELETION_TIMEOUT_MS = 2000;
 
-export interface ShardTimeParts {
+export interface ShardTimeDeps {
   ctx: CommandContext;
   /** The process words. */
   process: Int32Array;
@@ -39,38 +39,38 @@ export class ShardTime {
   clockMs = 0;
   /** See TOLERANCE_MS. It is 0 once a test has changed the clock of an embedded server. */
   toleranceMs = TOLERANCE_MS;
-  private readonly parts: ShardTimeParts;
+  private readonly deps: ShardTimeDeps;
   private readonly f64s: readonly Float64Array[];
 
   /** `f64s` has the SHARD_F64 words of each shard. */
-  constructor(parts: ShardTimeParts, f64s: readonly Float64Array[]) {
-    this.parts = parts;
+  constructor(deps: ShardTimeDeps, f64s: readonly Float64Array[]) {
+    this.deps = deps;
     this.f64s = f64s;
   }
 
   /** Brings a shard as near to the clock as it may go, and returns its time. `clockMs` is a recent reading; all are unix ms. */
   advance(shard: number, clockMs: number): number {
     const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= this.toleranceMs;
-    this.clockMs = isNear ? clockMs : this.parts.nowMs();
+    this.clockMs = isNear ? clockMs : this.deps.nowMs();
     return this.follow(shard);
   }
 
   /** Reads the clock and brings the held shards as near to it as they may go. Returns the latest of their times. */
   advanceHeld(): number {
-    const { held, heldCount } = this.parts.ctx;
-    let now = (this.clockMs = this.parts.nowMs());
+    const { held, heldCount } = this.deps.ctx;
+    let now = (this.clockMs = this.deps.nowMs());
     for (let i = 0; i < heldCount; i++) now = Math.max(now, this.follow(held[i]));
     return now;
   }
 
   /** The operation runs records of the master or leader. Those of a slot import do not count: this node is the master of their keys. */
   get appliesRecords(): boolean {
-    const { ctx } = this.parts;
+    const { ctx } = this.deps;
     return ctx.obeysUpstream && (ctx.replaysRecords || this.isReplica);
   }
 
   private get isReplica(): boolean {
-    return (this.parts.process[PROCESS.state] & STATE.replica) !== 0;
+    return (this.deps.process[PROCESS.state] & STATE.replica) !== 0;
   }
 
   /** Returns true if the shard is ahead of the unix time `clockMs`. Without its latch the answer is only a hint. */
@@ -82,12 +82,12 @@ export class ShardTime {
   canJoin(shard: number, nowMs: number): boolean {
     const gapMs = nowMs - this.f64s[shard][SHARD_F64.newestMs];
     if (gapMs <= this.toleranceMs) return gapMs >= 0;
-    return nowMs <= this.targetMs(shard, this.parts.nowMs()) + this.toleranceMs;
+    return nowMs <= this.targetMs(shard, this.deps.nowMs()) + this.toleranceMs;
   }
 
   /** Returns true if a read at the unix time `nowMs` would miss a key or field that is alive in a held shard that is not ahead. */
   hidesLiveKeys(nowMs: number): boolean {
-    const { held, heldCount } = this.parts.ctx;
+    const { held, heldCount } = this.deps.ctx;
     for (let i = 0; i < heldCount; i++) if (!this.isAhead(held[i]) && this.hasExpired(held[i], nowMs)) return true;
     return false;
   }
@@ -96,14 +96,14 @@ export class ShardTime {
    * Must be called before a record of the master or leader changes held shards that may be ahead. A master deletes what its old time has
    * expired before it writes anything else, so any other record says that the remaining keys are alive.
    */
-  noteRecord(command: Command, args: Args): void {
-    const { held, heldCount } = this.parts.ctx;
+  markRecord(command: Command, args: Args): void {
+    const { held, heldCount } = this.deps.ctx;
     // The expiry of a key also adds to its history.
     const isExpiry =
       command.spec.freesOnly === true || (args.count > 1 && isHistoryKey(args.buf, args.starts[1], args.ends[1]));
     for (let i = 0; i < heldCount; i++) {
       if (!this.isAhead(held[i])) continue;
-      if (isExpiry) this.f64s[held[i]][SHARD_F64.deletionTimeoutMs] = this.parts.uptimeMs() + DELETION_TIMEOUT_MS;
+      if (isExpiry) this.f64s[held[i]][SHARD_F64.deletionTimeoutMs] = this.deps.uptimeMs() + DELETION_TIMEOUT_MS;
       else this.lower(held[i]);
     }
   }
@@ -130,18 +130,18 @@ export class ShardTime {
   }
 
   private followsMaster(shard: number): boolean {
-    return this.isReplica || this.appliesRecords || this.parts.ctx.placement?.follows(shard) === true;
+    return this.isReplica || this.appliesRecords || this.deps.ctx.placement?.follows(shard) === true;
   }
 
   /** Returns true if a replica or follower has waited in vain for deletions. The first call begins the wait. */
   private hasMasterStopped(shard: number): boolean {
     if (!this.followsMaster(shard)) return false;
-    const uptimeMs = this.parts.uptimeMs();
+    const uptimeMs = this.deps.uptimeMs();
     return uptimeMs >= (this.f64s[shard][SHARD_F64.deletionTimeoutMs] ||= uptimeMs + DELETION_TIMEOUT_MS);
   }
 
   private hasExpired(shard: number, nowMs: number): boolean {
-    const { ctx } = this.parts;
+    const { ctx } = this.deps;
     const ks = ctx.spaces[shard];
     for (let db = 0; db < ks.databases; db++) {
       if (ks.expiries.firstExpiry(db) <= nowMs) return true;

@@ -35,18 +35,18 @@ export class ShownKeys {
   atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
     if (!this.ctx.mayUse(shard)) return 0;
-    this.batch.replies?.noteUse(shard);
+    this.batch.replies?.recordUse(shard);
     const journal = this.journals[shard];
     return journal.changes.lastChangeOfAll(journal.latchedHead());
   }
 
   /** Notes the keys of a command that has run. `additions` is that of `changes` before the command; they differ if it has removed an expired key. */
-  note(command: Command, args: Args, changes: KeyChanges, additions: number): void {
+  record(command: Command, args: Args, changes: KeyChanges, additions: number): void {
     const { ctx, router } = this;
     const hasChanged = ctx.dirty > 0 || ctx.hasExplicitEffects || changes.additions !== additions;
-    if (command.oneKey) return this.noteKey(command.firstKey, changes, hasChanged);
+    if (command.oneKey) return this.markKey(command.firstKey, changes, hasChanged);
     const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
-    for (let i = 0; i < keys; i++) this.noteKey(router.keyArgs[i], changes, hasChanged);
+    for (let i = 0; i < keys; i++) this.markKey(router.keyArgs[i], changes, hasChanged);
     if (keys > 0) return;
     for (let i = 0; i < ctx.heldCount; i++) {
       if (hasChanged) changes.addAll(ctx.held[i]);
@@ -54,7 +54,7 @@ export class ShownKeys {
     }
   }
 
-  private noteKey(arg: number, changes: KeyChanges, hasChanged: boolean): void {
+  private markKey(arg: number, changes: KeyChanges, hasChanged: boolean): void {
     const { ctx } = this;
     const shard = ctx.shardOfArg[arg];
     const hash = ctx.hashes[arg];

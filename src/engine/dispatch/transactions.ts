@@ -25,7 +25,7 @@ import { runNestedSessionCommand } from './command-failures.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import type { GateFacts } from './gate.ts';
-import type { ClientPasts } from './modes/client-pasts.ts';
+import type { ClientViews } from './modes/client-views.ts';
 import { SessionModes } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
 import { refuseInExec } from './rights.ts';
@@ -89,7 +89,7 @@ class ReplyWithGaps implements SplicedReply {
     executor.batch.written.addElements(start, this.changed);
     const { replies } = executor.batch;
     if (replies === null) return;
-    for (const shard of this.shards) replies.noteUse(shard);
+    for (const shard of this.shards) replies.recordUse(shard);
     replies.addLateExec(start);
   }
 
@@ -132,7 +132,7 @@ export class Transactions {
   constructor(parts: {
     server: ServerContext;
     facts: GateFacts;
-    pasts: ClientPasts;
+    readViews: ClientViews;
     watches: Watches;
     executor: Executor;
     reply: ReplyWriter;

@@ -69,7 +69,7 @@ interface WaitingCommand {
   steps: StepRun | null;
 }
 
-export interface WaitingCommandsParts {
+export interface WaitingCommandsDeps {
   server: ServerContext;
   executor: Executor;
   facts: GateFacts;
@@ -100,15 +100,15 @@ function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bit
 export class WaitingCommands {
   /** Counts the slices of work after which a long command has returned to the event loop. */
   slices = 0;
-  private readonly parts: WaitingCommandsParts;
+  private readonly deps: WaitingCommandsDeps;
   private readonly reads: ReadTracking;
   private items: WaitingCommand[] = [];
   /** The waiter that has this thread's position in the order of latch priority, or has requested it. */
   private prioritized: WaitingCommand | ReadyKeys | null = null;
 
-  constructor(parts: WaitingCommandsParts) {
-    this.parts = parts;
-    this.reads = parts.server.pushes.reads;
+  constructor(deps: WaitingCommandsDeps) {
+    this.deps = deps;
+    this.reads = deps.server.pushes.reads;
   }
 
   get isEmpty(): boolean {
@@ -131,12 +131,12 @@ export class WaitingCommands {
       tracks,
       attempts: 0,
       throttled: false,
-      privates: this.parts.executor.ctx.large.leave(),
+      privates: this.deps.executor.ctx.large.leave(),
       build: null,
       steps: null,
     });
     // The first retry registers this thread at the latches.
-    this.parts.transport.pollAgain();
+    this.deps.transport.pollAgain();
   }
 
   addForwarded(message: Forward, sender: number): void {
@@ -145,7 +145,7 @@ export class WaitingCommands {
       sender,
       request: message.request,
       record: message.record,
-      command: this.parts.executor.commands.byId[message.rowId],
+      command: this.deps.executor.commands.byId[message.rowId],
       args: message.args,
       db: message.db,
       resp: message.resp,
@@ -160,17 +160,17 @@ export class WaitingCommands {
   }
 
   retry(): void {
-    const { readyKeys, latchPriority } = this.parts;
+    const { readyKeys, latchPriority } = this.deps;
     if (readyKeys.isUnsettled) this.serveBlockedClients();
     if (this.items.length > 0) this.attemptAll();
     // A request for priority cannot be withdrawn before its time has come.
-    if (this.prioritized === null && !this.parts.executor.latching.keepsPriority && latchPriority.mine())
+    if (this.prioritized === null && !this.deps.executor.latching.keepsPriority && latchPriority.mine())
       latchPriority.end();
   }
 
   /** Commands in steps share one slice and take turns, so other clients wait no longer for many of them than for one. */
   private attemptAll(): void {
-    const { server, transport } = this.parts;
+    const { server, transport } = this.deps;
     const { items } = this;
     const hadTurn: WaitingCommand[] = [];
     let endMs = Number.POSITIVE_INFINITY;
@@ -191,7 +191,7 @@ export class WaitingCommands {
 
   /** Serves blocked clients that need latches of several shards. */
   private serveBlockedClients(): void {
-    const { executor, server, readyKeys, latchPriority } = this.parts;
+    const { executor, server, readyKeys, latchPriority } = this.deps;
     executor.clockMs = server.nowMs();
     const priority = this.prioritized === null || this.prioritized === readyKeys;
     if (priority) this.prioritized = readyKeys;
@@ -200,7 +200,7 @@ export class WaitingCommands {
 
   /** Tries to run a command. Returns false if it keeps waiting; this thread is then woken when it should be tried again. */
   private attempt(item: WaitingCommand): boolean {
-    const { executor, reply, replies, server, transport, evictor, facts } = this.parts;
+    const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
     const { large, placement } = executor.ctx;
     large.use(item.privates);
     if (item.session !== null && item.session.peer === null) {
@@ -226,7 +226,7 @@ export class WaitingCommands {
     if (outcome === RETRY) {
       this.abandon(item);
       item.session!.parked = false;
-      this.parts.dispatchAgain(item.session!, item.args);
+      this.deps.dispatchAgain(item.session!, item.args);
       return true;
     }
     if (outcome === GATE) transport.pollAgain();
@@ -242,16 +242,16 @@ export class WaitingCommands {
   }
 
   private abandon(item: WaitingCommand): void {
-    endBuild(this.parts.executor, item.build, this.parts.server.cleanup);
+    endBuild(this.deps.executor, item.build, this.deps.server.cleanup);
     item.steps?.abandon();
-    this.parts.executor.ctx.large.dropPrivates();
+    this.deps.executor.ctx.large.dropPrivates();
     this.setThrottled(item, false);
     this.leavePriority(item);
   }
 
   /** Runs the command if `placement` lets it (rule "open slots are decided under the latch"). */
   private runIfPlaced(item: WaitingCommand, bits: number, placement: Placement): Verdict {
-    const { executor } = this.parts;
+    const { executor } = this.deps;
     const { session, command, args } = item;
     const verdict = placement.resume(session!, command, args, bits);
     if (verdict === REDIRECT || verdict === RETRY) return verdict;
@@ -268,7 +268,7 @@ export class WaitingCommands {
 
   /** Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its placement makes it wait. */
   private run(item: WaitingCommand, bits: number, isHeld: boolean): Verdict {
-    const { executor, reply, facts, server, timing, transactions, latchPriority } = this.parts;
+    const { executor, reply, facts, server, timing, transactions, latchPriority } = this.deps;
     server.users.sync();
     const transaction = item.command.runsTransaction ? item.session!.multi : null;
     const flags =
@@ -314,19 +314,19 @@ export class WaitingCommands {
 
   /** Checks the user's rights again, because they may have changed while the command waited. EXEC checks those of queued commands. */
   private refuseUser({ session, record, command, args, db }: WaitingCommand): string | null {
-    const { users, clients } = this.parts.server;
+    const { users, clients } = this.deps.server;
     if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
     const user = users.withNumber(clients.userNumber(record));
     return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args, db);
   }
 
   private runAlone(item: WaitingCommand, priority: boolean): Verdict {
-    const { executor, scripts, reply } = this.parts;
+    const { executor, scripts, reply } = this.deps;
     const { command, args, db } = item;
     executor.ctx.session = item.session;
     if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
     if (item.session?.hasMode && usesKeys(command))
-      return this.parts.transactions.modes.run(item.session, command, args, reply, true, priority);
+      return this.deps.transactions.modes.run(item.session, command, args, reply, true, priority);
     const shard = executor.router.route(command, args, db);
     if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, priority);
     if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
@@ -338,7 +338,7 @@ export class WaitingCommands {
   }
 
   private runWithBuild(item: WaitingCommand, priority: boolean): Verdict {
-    const { executor, reply } = this.parts;
+    const { executor, reply } = this.deps;
     item.build ??= beginBuild(executor, item.command, item.args);
     executor.ctx.build = item.build;
     const outcome = item.build.isDone
@@ -350,7 +350,7 @@ export class WaitingCommands {
   }
 
   private runWithSteps(item: WaitingCommand, priority: boolean): Verdict {
-    const { executor, reply, server } = this.parts;
+    const { executor, reply, server } = this.deps;
     const { command, args, db } = item;
     let outcome: Verdict;
     try {
@@ -377,11 +377,11 @@ export class WaitingCommands {
   private setThrottled(item: WaitingCommand, throttled: boolean): void {
     if (item.throttled === throttled) return;
     item.throttled = throttled;
-    this.parts.counters[throttled ? COUNTER.throttledWrites : COUNTER.admittedWrites]++;
+    this.deps.counters[throttled ? COUNTER.throttledWrites : COUNTER.admittedWrites]++;
   }
 
   private clientOf(item: WaitingCommand): SlowLogClient {
-    return item.session ?? this.parts.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
+    return item.session ?? this.deps.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
   }
 
   private leavePriority(item: WaitingCommand): void {
@@ -390,14 +390,14 @@ export class WaitingCommands {
 
   /** Delivers the reply, which begins at `start` of the reply buffer. */
   private answer({ session, command, args, sender, request }: WaitingCommand, start: number): void {
-    const { replies, forwarded, server } = this.parts;
+    const { replies, forwarded, server } = this.deps;
     const { sizeLogs, hotKeys } = server;
-    const bytes = this.parts.reply.pos - start;
+    const bytes = this.deps.reply.pos - start;
     if (session !== null && session.blocked !== null) return session.peer?.waits();
     if (session?.isDeferred) return;
     if (hotKeys.isActive) hotKeys.end(command, args, bytes);
     if (session === null) return forwarded.sendReply(sender, request, start);
-    sizeLogs.noteReply(command, args, bytes, session);
+    sizeLogs.recordReply(command, args, bytes, session);
     replies.finish(session, command, start);
     // The rest of a spliced reply comes from other threads.
     if (session.spliced === null) replies.complete(session, start);

@@ -66,7 +66,7 @@ export class PushHub {
     /** Finds a client of this worker. */
     byId: (id: number) => Listener | null;
     /** Makes the operations of all workers report the keys that they change, from now on. */
-    noteAllChanges: () => void;
+    markAllChanges: () => void;
   }) {
     const { memory, worker, workers } = parts;
     this.log = new EventLog(memory.log, worker, parts.wakeWorker);
@@ -78,7 +78,7 @@ export class PushHub {
       registry: this.registry,
       isOpen: parts.isOpen,
       byId: parts.byId,
-      noteAllChanges: parts.noteAllChanges,
+      markAllChanges: parts.markAllChanges,
       send: (listener, bytes, start, end, shard) => this.send(listener, bytes, start, end, shard),
     });
     this.reads = new ReadTracking(this.tracking, this.log, worker);

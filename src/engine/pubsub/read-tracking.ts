@@ -47,7 +47,7 @@ export class ReadTracking {
   }
 
   /** Registers a key that the running command reads. The thread must hold the latch of its shard. */
-  note(shard: number, hash: number, buf: Buffer, start: number, end: number): void {
+  record(shard: number, hash: number, buf: Buffer, start: number, end: number): void {
     const { table } = this.clients;
     if (this.listener !== null) this.clients.remember(this.listener, hash, buf, start, end);
     if (table.isFull(shard)) this.evictFrom(shard);

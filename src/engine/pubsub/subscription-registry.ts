@@ -232,7 +232,7 @@ export class SubscriptionRegistry {
     for (let i = 0; i < this.matchCount; i++) receivers += this.receivers(this.matches[i]);
     if (log !== null && this.admit(log, nameEnd - nameStart + end - start)) {
       const kind = isShard ? EVENT.shardMessage : EVENT.message;
-      this.noteRecord(log.append(kind, shard, 0, 0, buf, nameStart, nameEnd, buf, start, end));
+      this.markRecord(log.append(kind, shard, 0, 0, buf, nameStart, nameEnd, buf, start, end));
     }
     unlockWord(this.words, LOCK);
     return receivers;
@@ -262,7 +262,7 @@ export class SubscriptionRegistry {
     this.lockForMatches();
     this.matchEventChannel(channels, 0, middle);
     this.matchEventChannel(channels, middle, channelsEnd);
-    if (this.admit(log, end - start)) this.noteRecord(log.append(EVENT.keyEvent, shard, db, extra, key, start, end));
+    if (this.admit(log, end - start)) this.markRecord(log.append(EVENT.keyEvent, shard, db, extra, key, start, end));
     unlockWord(this.words, LOCK);
   }
 
@@ -283,7 +283,7 @@ export class SubscriptionRegistry {
       if (this.words[PREFIX_LENGTHS + length] !== 0) this.matchName(PREFIX_TOPIC, key, start, start + length);
     const dbBytes = db === 0 ? 0 : DATABASE.writeInt32LE(db);
     const isWanted = this.admit(log, end - start + dbBytes);
-    if (isWanted) this.noteRecord(log.append(EVENT.invalidate, shard, hash, by, key, start, end, DATABASE, 0, dbBytes));
+    if (isWanted) this.markRecord(log.append(EVENT.invalidate, shard, hash, by, key, start, end, DATABASE, 0, dbBytes));
     unlockWord(this.words, LOCK);
     return isWanted;
   }
@@ -339,7 +339,7 @@ export class SubscriptionRegistry {
     this.setLastRecord(entry, log.append(EVENT.overrun, -1, topic, 0, name, at, at + this.nameBytes(entry)));
   }
 
-  private noteRecord(position: number): void {
+  private markRecord(position: number): void {
     for (let i = 0; i < this.matchCount; i++) this.setLastRecord(this.matches[i], position);
   }
 

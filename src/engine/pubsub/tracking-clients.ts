@@ -66,7 +66,7 @@ export class TrackingClients {
   private readonly log: EventLog;
   private readonly registry: SubscriptionRegistry;
   private readonly isOpen: (record: number, id: number) => boolean;
-  private readonly noteAllChanges: () => void;
+  private readonly markAllChanges: () => void;
   private readonly byId: (id: number) => Listener | null;
   private readonly send: (listener: Listener, bytes: Buffer, start: number, end: number, shard: number) => void;
   private readonly states = new Map<Listener, Tracking>();
@@ -92,7 +92,7 @@ export class TrackingClients {
     registry: SubscriptionRegistry;
     isOpen: (record: number, id: number) => boolean;
     byId: (id: number) => Listener | null;
-    noteAllChanges: () => void;
+    markAllChanges: () => void;
     send: (listener: Listener, bytes: Buffer, start: number, end: number, shard: number) => void;
   }) {
     this.table = new TrackingTable(parts.memory);
@@ -101,7 +101,7 @@ export class TrackingClients {
     this.registry = parts.registry;
     this.isOpen = parts.isOpen;
     this.byId = parts.byId;
-    this.noteAllChanges = parts.noteAllChanges;
+    this.markAllChanges = parts.markAllChanges;
     this.send = parts.send;
   }
 
@@ -112,7 +112,7 @@ export class TrackingClients {
    * memory for them.
    */
   start(listener: Listener, options: TrackingOptions): Tracking | null {
-    this.noteAllChanges();
+    this.markAllChanges();
     const before = this.states.get(listener);
     const known = before?.prefixes ?? [];
     const added = options.broadcast ? (options.prefixes.length === 0 ? [''] : options.prefixes) : [];
@@ -212,7 +212,7 @@ export class TrackingClients {
   onRecord(record: LogRecord): void {
     if (record.kind === EVENT.invalidate) {
       this.invalidate(record);
-      this.noteChange(record);
+      this.markChange(record);
     } else if (record.kind === EVENT.invalidateRead) {
       this.invalidate(record);
     } else if (record.kind === EVENT.trackingFull) {
@@ -246,7 +246,7 @@ export class TrackingClients {
     }
   }
 
-  private noteChange({ buf, aStart, aEnd, bStart, bEnd, extra, shard }: LogRecord): void {
+  private markChange({ buf, aStart, aEnd, bStart, bEnd, extra, shard }: LogRecord): void {
     const db = bEnd === bStart ? 0 : buf.readInt32LE(bStart);
     this.prefixes.forPrefixesOf(buf, aStart, aEnd, (prefix) => {
       if (prefix.changes.length === 0) this.changedPrefixes.push(prefix);

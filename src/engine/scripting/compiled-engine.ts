@@ -65,7 +65,7 @@ const LAZY_TEXT_SHARE = 1 / 8;
 /** The text of an error is copied several times on its way to the client, so a longer one is cut off. */
 const MAX_ERROR_LENGTH = 1024 * 1024;
 
-export interface EngineParts {
+export interface EngineDeps {
   host: ScriptHost;
   /** Redis's version, for redis.REDIS_VERSION. */
   version: string;
@@ -85,7 +85,7 @@ export class CompiledEngine implements ScriptEngine {
   readonly error: ScriptError = { isCounted: false };
   readonly maxCodeBytes: number;
   isRunning = false;
-  private readonly parts: EngineParts;
+  private readonly deps: EngineDeps;
   private readonly heap = new ScriptHeap();
   private readonly loader = new FunctionLoader();
   private readonly redis: RedisLibrary;
@@ -99,16 +99,16 @@ export class CompiledEngine implements ScriptEngine {
   /** The uptime at which the compiler or the code of a library runs out of time. */
   private endsMs = Number.POSITIVE_INFINITY;
 
-  constructor(parts: EngineParts) {
-    this.parts = parts;
-    this.redis = new RedisLibrary(parts.host, parts.version, this.loader.register);
-    this.library = scriptLibrary(this.redis.table, this.redis.withoutResults, parts.uptimeMs);
+  constructor(deps: EngineDeps) {
+    this.deps = deps;
+    this.redis = new RedisLibrary(deps.host, deps.version, this.loader.register);
+    this.library = scriptLibrary(this.redis.table, this.redis.withoutResults, deps.uptimeMs);
     this.loading = { ...this.library, mainGlobals: loadingGlobals(this.redis.loadTable) };
     this.maxCodeBytes = Math.floor(this.heap.maxBytes * CODE_SHARE);
   }
 
   monotonicMs(): number {
-    return this.parts.uptimeMs();
+    return this.deps.uptimeMs();
   }
 
   /** Compiles under the limits of a script. Returns the chunk's function, or the error. */
@@ -117,7 +117,7 @@ export class CompiledEngine implements ScriptEngine {
     this.heap.limitCachedCode();
     this.begin();
     this.isCompiling = true;
-    this.endsMs = this.parts.uptimeMs() + COMPILE_TIMEOUT_MS;
+    this.endsMs = this.deps.uptimeMs() + COMPILE_TIMEOUT_MS;
     try {
       return compile(countedTextOf(source, 0, source.length), chunk, library);
     } catch (thrown) {
@@ -164,7 +164,7 @@ export class CompiledEngine implements ScriptEngine {
   }
 
   private answer(result: LuaValue, reply: ReplyWriter): number {
-    this.noteCounted(result);
+    this.recordCounted(result);
     writeResult(result, reply, this.redis.resp);
     return OUTCOME.done;
   }
@@ -187,7 +187,7 @@ export class CompiledEngine implements ScriptEngine {
     this.shortage = null;
     resetLimits(this.mayGoOn);
     resetJsonSettings();
-    if (this.parts.hasFixedRandom === true) seedRandom(0);
+    if (this.deps.hasFixedRandom === true) seedRandom(0);
   }
 
   /** True if `mayGoOn` has ended the script, for example because `ScriptHost.runsOn` said so. */
@@ -196,14 +196,14 @@ export class CompiledEngine implements ScriptEngine {
   private shortage: 'not enough memory' | 'stack overflow' | null = null;
 
   private readonly mayGoOn = (): boolean => {
-    const nowMs = this.parts.uptimeMs();
+    const nowMs = this.deps.uptimeMs();
     if (this.lookedMs === NOT_LOOKED) this.lookedMs = nowMs;
     if (nowMs - this.lookedMs < LOOK_MS) return true;
     this.lookedMs = nowMs;
     // Without heap and stack space for the commands of other clients, the script could stay here for good.
     this.shortage = isHeapFull() ? 'not enough memory' : hasCapacity() ? null : 'stack overflow';
     run.isInServer = true;
-    this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.parts.host.runsOn());
+    this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.deps.host.runsOn());
     run.isInServer = false;
     if (this.hasEnded && this.shortage === null) this.redis.endLine = runningLine();
     return !this.hasEnded;
@@ -221,7 +221,7 @@ export class CompiledEngine implements ScriptEngine {
       return this.hasEnded ? OUTCOME.stopped : OUTCOME.ended;
     }
     const error = this.errorOf(thrown);
-    this.noteCounted(error.value);
+    this.recordCounted(error.value);
     this.failure.text = textOfError(error);
     this.failure.line = error.location?.line ?? 0;
     return OUTCOME.failed;
@@ -235,12 +235,12 @@ export class CompiledEngine implements ScriptEngine {
     try {
       return errorOf(thrown);
     } catch {
-      this.parts.host.log(WARNING, `Mistake in the script engine: ${isError(thrown) ? thrown.stack : thrown}`);
+      this.deps.host.log(WARNING, `Mistake in the script engine: ${isError(thrown) ? thrown.stack : thrown}`);
       return new LuaError('the script engine has made a mistake, see the log');
     }
   }
 
-  private noteCounted(value: LuaValue): void {
+  private recordCounted(value: LuaValue): void {
     if (value instanceof LuaTable && value.field(IS_COUNTED) === true) this.error.isCounted = true;
   }
 
@@ -256,7 +256,7 @@ export class CompiledEngine implements ScriptEngine {
       return functions;
     }
     const variableBytes = Math.max(heapBytes() - heapBefore, 0);
-    this.heap.noteCall(variableBytes);
+    this.heap.recordCall(variableBytes);
     return {
       functions: functions.map(({ name, description, flags }) => ({ name, description, flags })),
       bytes: codeBytes(main, code) + variableBytes,
@@ -271,7 +271,7 @@ export class CompiledEngine implements ScriptEngine {
   /** Runs the code of a library. Returns what it has registered, or the error. */
   private register(main: LuaFunction, timeoutMs: number): Registered[] | string {
     this.begin();
-    this.endsMs = this.parts.uptimeMs() + timeoutMs;
+    this.endsMs = this.deps.uptimeMs() + timeoutMs;
     try {
       return this.loader.load(() => void main());
     } catch (thrown) {
@@ -309,7 +309,7 @@ export class CompiledEngine implements ScriptEngine {
     } finally {
       // A call that has checked the clock or the heap may have allocated any amount.
       const isShort = this.lookedMs === NOT_LOOKED && !run.hasMeasured;
-      this.heap.noteCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
+      this.heap.recordCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
       this.end();
     }
   }

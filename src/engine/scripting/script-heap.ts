@@ -39,7 +39,7 @@ export class ScriptHeap {
   }
 
   /** Notes a call that may have left `bytes` in the variables of its library. Short calls never measure the heap themselves. */
-  noteCall(bytes: number): void {
+  recordCall(bytes: number): void {
     this.unmeasuredBytes += bytes + UNCOUNTED_BYTES_PER_CALL;
   }
 

@@ -326,7 +326,7 @@ export class ScriptStore {
   }
 
   /** Records that a script is about to write. Returns false if it was killed and must not write. */
-  noteWrite(thread: number): boolean {
+  markWrite(thread: number): boolean {
     return Atomics.compareExchange(this.words, this.threadIndex(thread) + FATE, 0, WROTE) !== KILLED;
   }
 

@@ -78,7 +78,7 @@ export interface InfoSource {
   readonly saves: Float64Array;
 
   /** Snapshots of connections. */
-  readonly pasts: { readonly count: number; readonly keptBytes: number };
+  readonly readViews: { readonly count: number; readonly keptBytes: number };
   readonly snapshotMemory: { boundBytes(): number; timesFull(): number };
   readonly scripting: InfoScripts;
   readonly pushes: InfoPushes;

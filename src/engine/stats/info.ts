@@ -229,8 +229,8 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('rdb_last_load_keys_loaded', saves[SAVE.loadedKeys]);
   fields.add('snapshot_memory_limit', source.snapshotMemory.boundBytes());
   fields.add('snapshot_throttled', source.snapshotMemory.timesFull());
-  fields.add('client_snapshots', source.pasts.count);
-  fields.add('client_snapshot_memory', source.pasts.keptBytes);
+  fields.add('client_snapshots', source.readViews.count);
+  fields.add('client_snapshot_memory', source.readViews.keptBytes);
   fields.add('snapshot_throttled_writes', source.counters.sum('throttledWrites'));
   const admitted = source.counters.sum('admittedWrites');
   fields.add('snapshot_waiting_writes', Math.max(0, source.counters.sum('throttledWrites') - admitted));

@@ -1,12 +1,12 @@
 /** Messages between the acceptor and the workers of a cluster node. */
 
 import type { SlotRange } from '../../storage/shard/topology.ts';
-import type { BusOrder } from './bus-orders.ts';
+import type { BusRequest } from './bus-requests.ts';
 import type { ImportWork, MigrationRequest } from './slot-migration/migration-messages.ts';
 
 export type ClusterRequest =
   /** Each order gets a reply. The orders of one EXEC come together. */
-  { kind: 'cluster'; orders: BusOrder[] } | { kind: 'slot-migration'; request: MigrationRequest };
+  { kind: 'cluster'; orders: BusRequest[] } | { kind: 'slot-migration'; request: MigrationRequest };
 
 export type ClusterToWorker =
   /** Asks the worker to delete the keys of slots that this node has lost, or all data. It answers with `slots-dropped`. */

@@ -6,7 +6,7 @@ import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { SlotRules } from '../migrate/key-move.ts';
 import { busLog } from './bus-messages.ts';
-import type { BusOrder } from './bus-orders.ts';
+import type { BusRequest } from './bus-requests.ts';
 import { BusStatus } from './bus-status.ts';
 import { clusterClient } from './cluster-client.ts';
 import type { ClusterToWorker } from './cluster-messages.ts';
@@ -21,7 +21,7 @@ export interface ClusterContext {
   readonly view: SlotView;
   readonly status: BusStatus;
   /** Parks the session until the cluster thread has carried out `order`. */
-  ask(session: Session, order: BusOrder): void;
+  ask(session: Session, order: BusRequest): void;
 }
 
 /** Creates the part, lets the slot table decide about the worker's commands, and sets `server.features.cluster`. */
@@ -50,7 +50,7 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
 
 /** Returns the function that sends orders. Those of one EXEC leave in one message, so that no packet of another node comes between them. */
 function orderSender({ control, start }: WorkerThread): ClusterContext['ask'] {
-  const unsent = new Map<number, BusOrder[]>();
+  const unsent = new Map<number, BusRequest[]>();
   return (session, order) => {
     control.awaitAnswer(session, 'cluster');
     const known = unsent.get(session.id);

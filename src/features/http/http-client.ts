@@ -221,7 +221,7 @@ export class HttpClient implements ReplySink {
   }
 
   /** Notes whether the current request is one that the dashboard leaves out of its charts. The session must have begun. */
-  noteSender(isDashboard: boolean): void {
+  recordSender(isDashboard: boolean): void {
     this.isDashboardRequest = isDashboard;
     if (!isDashboard || this.isDashboardSession) return;
     this.isDashboardSession = true;

@@ -146,7 +146,7 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
   if (route.needs === 'nobody' || (route.needs === 'metrics' && settings.flag('http-open-metrics'))) return true;
   if (!passesGuard(exchange, route, false) || !exchange.enter()) return false;
   const { session } = client;
-  client.noteSender(request.headers['skein-dashboard'] !== undefined);
+  client.recordSender(request.headers['skein-dashboard'] !== undefined);
   // Any token is right for a user without a password, so the token has proved nothing.
   if (session.user.hasNoPassword && !passesGuard(exchange, route, true)) return false;
   if (route.needs === 'commands' || mayRunInfo(session)) return true;

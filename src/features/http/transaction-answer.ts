@@ -27,19 +27,19 @@ export class TransactionAnswer implements ReplySink {
   onReplies(buf: Buffer, start: number, end: number): boolean {
     let pos = start;
     for (; this.before > 0 && pos < end; this.before--) {
-      this.noteError(buf, pos);
+      this.recordError(buf, pos);
       // The reply is not always one line: the commands may contain an EXEC of their own.
       pos = replyEnd(buf, pos);
     }
     if (pos === end) return true;
-    this.noteError(buf, pos);
+    this.recordError(buf, pos);
     if (this.error === '') return this.answer.onReplies(buf, pos, end);
     this.exchange.fail(400, this.error);
     return true;
   }
 
   /** Keeps only the first error, because EXEC then replies EXECABORT, which tells less. */
-  private noteError(buf: Buffer, pos: number): void {
+  private recordError(buf: Buffer, pos: number): void {
     if (buf[pos] === MINUS && this.error === '') this.error = buf.toString('utf8', pos + 1, replyEnd(buf, pos) - 2);
   }
 

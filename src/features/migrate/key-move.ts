@@ -1,6 +1,6 @@
 /** The types that MIGRATE's handler, the code that moves the keys, and the cluster share. */
 
-export interface KeyMoveOrder {
+export interface KeyMoveRequest {
   host: string;
   port: number;
   /** The database at the target. */

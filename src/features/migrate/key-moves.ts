@@ -3,7 +3,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { INTEREST } from '../../storage/shard/shared-memory.ts';
-import type { KeyMoveOrder, SlotRules } from './key-move.ts';
+import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
 import type { CommandInfo } from '../../engine/api/command-info.ts';
@@ -44,12 +44,12 @@ export class KeyMoves {
   }
 
   /** Makes the moves under way keep their keys, also if this server is promoted again, because the changes of a new master pass the locks. */
-  noteNewMaster(): void {
+  recordNewMaster(): void {
     for (const transfer of this.transfers) transfer.hasNewMaster = true;
   }
 
   /** Locks the keys and parks the client of `ctx`, which gets its reply later. Returns false if there is no memory for the locks. */
-  begin(ctx: CommandContext, command: CommandInfo, order: KeyMoveOrder): boolean {
+  begin(ctx: CommandContext, command: CommandInfo, order: KeyMoveRequest): boolean {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);
     if (locks === null) return false;
@@ -110,7 +110,7 @@ export class KeyMoves {
     // The reply waits for the deletions (rule "durable before visible").
     for (const shard of transfer.changedShards) executor.batch.touch(shard);
     const start = reply.mark();
-    if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.noteWrite(command, start);
+    if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.markWrite(command, start);
     if (error === null) reply.ok();
     else reply.error(error);
     if (!move.isInExec) dispatcher.replies.finish(session, command, start);

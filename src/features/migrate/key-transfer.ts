@@ -12,7 +12,7 @@ import { historyKey, isHistoryKey, isSessionKey } from '../../storage/keyspace/o
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { type DumpTarget, dumpKey, findKey, type KeyDump } from './key-dump.ts';
-import type { KeyMoveOrder, SlotRules } from './key-move.ts';
+import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 import { removeStrayCopies, STRAY_TIMEOUT_MS } from './stray-copies.ts';
 
@@ -37,7 +37,7 @@ export class KeyTransfer {
   hasNewMaster = false;
   private readonly worker: WorkerThread;
   private readonly links: LinkCache;
-  private readonly order: KeyMoveOrder;
+  private readonly order: KeyMoveRequest;
   private readonly db: number;
   private readonly isCluster: boolean;
   private readonly wasReplica: boolean;
@@ -49,7 +49,7 @@ export class KeyTransfer {
   private doubtful: Buffer[] = [];
 
   /** `db` is the database at this server. */
-  constructor(worker: WorkerThread, links: LinkCache, order: KeyMoveOrder, db: number) {
+  constructor(worker: WorkerThread, links: LinkCache, order: KeyMoveRequest, db: number) {
     this.worker = worker;
     this.links = links;
     this.order = order;

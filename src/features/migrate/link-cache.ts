@@ -4,13 +4,13 @@ import type { Timer } from '../../env/host.ts';
 import { RespLink, RespLinkError } from '../../server/net/resp-link.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { DIALECTS, type Dialect, dialectOfInfo, OWN_DIALECT } from '../../storage/keyspace/dialects.ts';
-import type { KeyMoveOrder } from './key-move.ts';
+import type { KeyMoveRequest } from './key-move.ts';
 
 const MAX_IDLE_LINKS = 64;
 const IDLE_MS = 10_000;
 
 /** Returns the cache key of a link. It has the credentials: a client without the password must not get a link that another has authenticated. */
-const nameOf = ({ host, port, credentials }: KeyMoveOrder): string => JSON.stringify([host, port, credentials]);
+const nameOf = ({ host, port, credentials }: KeyMoveRequest): string => JSON.stringify([host, port, credentials]);
 
 /** Keeps one idle link per address and credentials, for ten seconds. A link from `open` must go to `giveBack`. */
 export class LinkCache {
@@ -31,7 +31,7 @@ export class LinkCache {
    * Returns a link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong database, or into a dead
    * connection. Rejects with RespLinkError.
    */
-  async open(order: KeyMoveOrder): Promise<RespLink | string> {
+  async open(order: KeyMoveRequest): Promise<RespLink | string> {
     const { host, port, db, credentials, timeoutMs } = order;
     const cached = this.takeIdle(nameOf(order));
     const link = cached ?? new RespLink(this.worker, host, port, timeoutMs);
@@ -63,7 +63,7 @@ export class LinkCache {
     return this.dialects.get(link)!;
   }
 
-  giveBack(order: KeyMoveOrder, link: RespLink): void {
+  giveBack(order: KeyMoveRequest, link: RespLink): void {
     const { idle, worker } = this;
     const name = nameOf(order);
     this.busy.delete(link);

@@ -7,7 +7,7 @@ import { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { historyKey, keyOfHistory } from '../../storage/keyspace/own-keys.ts';
-import type { KeyMoveOrder } from './key-move.ts';
+import type { KeyMoveRequest } from './key-move.ts';
 
 const ONLY_KEY = 3;
 const FIRST_OPTION = 6;
@@ -33,7 +33,7 @@ export function migratedKeys(args: Args, out: Int32Array): number {
   return 1;
 }
 
-function readOrder(args: Args): Omit<KeyMoveOrder, 'keys'> | string {
+function readOrder(args: Args): Omit<KeyMoveRequest, 'keys'> | string {
   const options = { copies: false, replaces: false, credentials: [] as string[] };
   let at = FIRST_OPTION;
   for (; at < args.count && !args.equalsIgnoreCase(at, 'keys'); at++) {

@@ -4,7 +4,7 @@
  */
 
 import { type RespLink, RespLinkError } from '../../server/net/resp-link.ts';
-import type { KeyMoveOrder } from './key-move.ts';
+import type { KeyMoveRequest } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 
 /** How long a silent target may keep the keys locked after the timeout: once for its replies, and once for the removal. */
@@ -15,7 +15,7 @@ export const STRAY_TIMEOUT_MS = 5000;
  */
 export async function removeStrayCopies(
   links: LinkCache,
-  order: KeyMoveOrder,
+  order: KeyMoveRequest,
   keys: readonly Buffer[],
   isMigrating: () => boolean,
 ): Promise<string | null> {

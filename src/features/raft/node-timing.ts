@@ -6,7 +6,7 @@
  */
 import type { Timing } from './core/raft-types.ts';
 
-export interface TimingParts {
+export interface TimingDeps {
   readonly drift: number;
   readonly defaultPromiseMs: number;
   /** The value that `store` has got last, or `defaultPromiseMs`. */
@@ -23,28 +23,28 @@ export class NodeTiming implements Timing {
   storedPromiseMs: number;
   electionMs: number;
   heartbeatMs: number;
-  private readonly parts: TimingParts;
+  private readonly deps: TimingDeps;
   /** The promises that are longer than `electionMs` have ended by this time. */
   private longerUntilMs = -Infinity;
 
-  constructor(parts: TimingParts) {
-    this.parts = parts;
-    this.drift = parts.drift;
-    this.defaultPromiseMs = parts.defaultPromiseMs;
-    this.electionMs = this.storedPromiseMs = parts.storedPromiseMs;
-    this.heartbeatMs = parts.heartbeatOf(this.electionMs);
+  constructor(deps: TimingDeps) {
+    this.deps = deps;
+    this.drift = deps.drift;
+    this.defaultPromiseMs = deps.defaultPromiseMs;
+    this.electionMs = this.storedPromiseMs = deps.storedPromiseMs;
+    this.heartbeatMs = deps.heartbeatOf(this.electionMs);
   }
 
   /** Moves the timeout to `wantedMs`, as soon as that is safe. Call it at the start, and regularly. */
   follow(wantedMs: number, nowMs: number): void {
-    if (wantedMs > this.storedPromiseMs && this.parts.store(wantedMs)) this.storedPromiseMs = wantedMs;
+    if (wantedMs > this.storedPromiseMs && this.deps.store(wantedMs)) this.storedPromiseMs = wantedMs;
     const electionMs = Math.min(wantedMs, this.storedPromiseMs);
     if (electionMs < this.electionMs) this.longerUntilMs = Math.max(this.longerUntilMs, nowMs + this.electionMs);
     this.electionMs = electionMs;
-    this.heartbeatMs = this.parts.heartbeatOf(electionMs);
+    this.heartbeatMs = this.deps.heartbeatOf(electionMs);
     if (electionMs === this.storedPromiseMs || nowMs < this.longerUntilMs) return;
     // A failure only makes the next start wait longer than it must.
-    this.parts.store(electionMs);
+    this.deps.store(electionMs);
     this.storedPromiseMs = electionMs;
   }
 }

@@ -28,7 +28,7 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
       const { number, text } = session.user;
       control.ask(session, { kind: 'change-users', command: { change, author: { number, text } } }, onError);
     },
-    noteSaved: () => control.send({ kind: 'users-saved', lines: linesOf(worker.server.users.all()) }),
+    recordSaved: () => control.send({ kind: 'users-saved', lines: linesOf(worker.server.users.all()) }),
   };
   settings.onChange(() => {
     placement.ledger.standardMode = READ_MODE[settings.text('raft-reads') as keyof typeof READ_MODE];
@@ -55,7 +55,7 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
     alwaysRewritten: ['raft-election-timeout'],
     stopTimeoutMs: STOP_TIMEOUT_MS,
     onWake() {
-      relay.noteChanges();
+      relay.markChanges();
       entries?.continue();
     },
     restoreClient: (session, states) => void Object.assign(raftClient(session), states.raft),

@@ -20,14 +20,14 @@ export type RegionTask =
   | { kind: 'prepare' }
   | { kind: 'save'; path: string; isUrgent: boolean };
 
-export interface RegionOrder {
+export interface RegionRequest {
   id: number;
   region: number;
   shards: ShardRange;
 }
 
 /** An order for worker 0: the concatenated bytes of log entries, and the offset at which each ends. */
-export interface ApplyOrder extends RegionOrder {
+export interface ApplyRequest extends RegionRequest {
   bytes: ArrayBuffer;
   ends: number[];
 }
@@ -35,7 +35,7 @@ export interface ApplyOrder extends RegionOrder {
 export interface RegionOutcome {
   errorText?: string;
   needsRebuild?: boolean;
-  /** The log entry at this position of an ApplyOrder cannot be applied. `offset` and `message` are those of BadEntryError. */
+  /** The log entry at this position of an ApplyRequest cannot be applied. `offset` and `message` are those of BadEntryError. */
   failed?: { position: number; offset: number; message: string };
   /** A snapshot has begun at these heads of the region's shards. A second outcome follows. */
   heads?: number[];

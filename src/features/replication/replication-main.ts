@@ -84,7 +84,7 @@ function changeLead({ settings, access, stream }: Acceptor, fullSyncs: FullSyncs
   }
   stream.beginStandby(newHistoryId());
   Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
-  fullSyncs.noteLostLead();
+  fullSyncs.recordLostLead();
 }
 
 function messageHandlers(

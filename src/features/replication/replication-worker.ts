@@ -74,7 +74,7 @@ function messageHandlers(
     follow: ({ hasNewMaster }) => {
       if (hasNewMaster) {
         worker.blocked.endWrites();
-        worker.server.features.migrate?.noteNewMaster();
+        worker.server.features.migrate?.recordNewMaster();
       }
       masterLink?.follow();
     },

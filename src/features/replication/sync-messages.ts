@@ -12,7 +12,7 @@ import type { PeerDialectName } from '../../storage/keyspace/dialects.ts';
 /** The path of a complete file, or a pipe that brings the bytes as they arrive. */
 export type SyncSource = string | PipeMemory;
 
-export interface SyncOrder {
+export interface FullSyncRequest {
   /** The master's address, in the form of the setting replicaof. */
   master: string;
   source: SyncSource;
@@ -64,7 +64,7 @@ export type SyncToWorker =
 
 export type SyncFromWorker =
   /** Asks the acceptor to load the master's snapshot. The answer is `sync-ended`. */
-  | ({ kind: 'begin-sync' } & SyncOrder)
+  | ({ kind: 'begin-sync' } & FullSyncRequest)
   | { kind: 'sync-loaded'; outcome: SyncLoaded }
   | { kind: 'data-swapped' }
   | { kind: 'full-sync'; replica: WaitingReplica }
@@ -75,7 +75,7 @@ export type SyncFromWorker =
 
 export type ReplicationRequest =
   /** Stands for FAILOVER, or for FAILOVER ABORT if `order` is null. */
-  | { kind: 'failover'; order: FailoverOrder | null }
+  | { kind: 'failover'; order: FailoverRequest | null }
   /** The settings replicaof or replica-read-only have changed. */
   | { kind: 'replicate' };
 
@@ -93,7 +93,7 @@ export type SyncStep =
   | { kind: 'pipe'; pipe: PipeMemory; reader: number }
   | { kind: 'failed'; errorText: string };
 
-export interface FailoverOrder {
+export interface FailoverRequest {
   /** Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof. */
   readonly candidates: readonly { client: number; address: string }[];
   /** The max time to wait for a replica, or 0 to wait forever. */

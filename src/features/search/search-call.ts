@@ -90,7 +90,7 @@ export function checkAllShards(ctx: CommandContext): void {
 export function queryHandlers(
   query: QueryCommand,
   unknown: (name: string) => string,
-): Pick<CommandSpec, 'steps' | 'run' | 'runInPast'> {
+): Pick<CommandSpec, 'steps' | 'run' | 'runInView'> {
   return {
     steps: (ctx, args) => querySteps(ctx, args, ctx.session!.resp, query, unknown),
     run: replyingErrors((ctx, args, reply) => {
@@ -102,7 +102,7 @@ export function queryHandlers(
       else if (call.reply.isCut) reply.cut(call.reply.pos);
       else reply.raw(call.reply.buf, 0, call.reply.pos);
     }),
-    runInPast: (_ctx, _args, reply) => reply.error('SNAPSHOT A connection with a snapshot cannot read an index'),
+    runInView: (_ctx, _args, reply) => reply.error('SNAPSHOT A connection with a snapshot cannot read an index'),
   };
 }
 

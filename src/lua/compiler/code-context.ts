@@ -83,7 +83,7 @@ export interface FunctionCode {
   maxNesting: number;
 }
 
-export interface CodeContextParts {
+export interface CodeContextDeps {
   /** The name of the chunk, as errors show it. */
   name: string;
   types: VariableTypes;
@@ -109,7 +109,7 @@ export class CodeContext {
   private readonly firstLines = new Map<Expression, number>();
   current!: FunctionCode;
 
-  constructor({ name, types, bindings, hasCoroutines }: CodeContextParts) {
+  constructor({ name, types, bindings, hasCoroutines }: CodeContextDeps) {
     this.name = name;
     this.types = types;
     this.bindings = bindings;
@@ -169,7 +169,7 @@ export class CodeContext {
   }
 
   /** Notes a call, for `chainLine`. */
-  noteCall(e: Call): void {
+  recordCall(e: Call): void {
     const first = e.type === 'call' ? e.callee : e.object;
     this.firstLines.set(e, this.firstLines.get(first) ?? e.line);
   }

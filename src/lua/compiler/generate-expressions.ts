@@ -109,7 +109,7 @@ function indexedBy(ctx: CodeContext, e: Extract<Expression, { type: 'index' }>, 
 
 function firstResult(ctx: CodeContext, e: Extract<Expression, { type: 'call' | 'method' }>): string {
   const code = results(ctx, e);
-  ctx.noteCall(e);
+  ctx.recordCall(e);
   if (!isMultiple(ctx, e)) return code;
   return `(Array.isArray(t=${code})?t[0]:t)`;
 }

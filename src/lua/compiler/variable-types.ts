@@ -130,25 +130,25 @@ export class VariableTypes {
 
   // ---- collecting assignments
 
-  private note(variable: Variable, value: Expression | null): void {
+  private record(variable: Variable, value: Expression | null): void {
     const values = this.values.get(variable);
     if (values === undefined) this.values.set(variable, [value]);
     else values.push(value);
   }
 
   /** Notes what is assigned to each variable. Values beyond the last expression come from a call or are nil. */
-  private noteAll(variables: readonly (Variable | null)[], values: readonly Expression[]): void {
+  private markAll(variables: readonly (Variable | null)[], values: readonly Expression[]): void {
     variables.forEach((variable, i) => {
       if (variable === null) return;
       const value = values[i] ?? null;
       const isMultiple = value !== null && (value.type === 'vararg' || value.type === 'method');
-      this.note(variable, isMultiple ? null : value);
+      this.record(variable, isMultiple ? null : value);
     });
   }
 
   private visitFunction({ parameters, argTable, body }: FunctionBody): void {
-    for (const parameter of parameters) this.note(parameter, null);
-    if (argTable !== null) this.note(argTable, null);
+    for (const parameter of parameters) this.record(parameter, null);
+    if (argTable !== null) this.record(argTable, null);
     this.visitBlock(body);
   }
 
@@ -164,13 +164,13 @@ export class VariableTypes {
     countNode();
     switch (s.type) {
       case 'local':
-        this.noteAll(s.variables, s.values);
+        this.markAll(s.variables, s.values);
         return this.visitAll(s.values);
       case 'localFunction':
-        this.note(s.variable, { type: 'function', body: s.body });
+        this.record(s.variable, { type: 'function', body: s.body });
         return this.visitFunction(s.body);
       case 'assign':
-        this.noteAll(
+        this.markAll(
           s.targets.map((target) => (target.type === 'local' ? target.variable : null)),
           s.values,
         );
@@ -190,11 +190,11 @@ export class VariableTypes {
         }
         return this.visitBlock(s.otherwise ?? []);
       case 'for':
-        this.note(s.variable, { type: 'number', value: 0 });
+        this.record(s.variable, { type: 'number', value: 0 });
         this.visitAll([s.start, s.end, s.step]);
         return this.visitBlock(s.body);
       case 'forIn':
-        for (const variable of s.variables) this.note(variable, null);
+        for (const variable of s.variables) this.record(variable, null);
         this.visitAll(s.values);
         return this.visitBlock(s.body);
       case 'return':

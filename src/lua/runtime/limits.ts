@@ -189,7 +189,7 @@ export function allocate(bytes: number): void {
 /** Counts a string of `length` bytes before it is made, or only the `added` bytes that did not exist before. */
 export function allocateText(length: number, added = length): void {
   if (length > constants.MAX_STRING_LENGTH) throw new LuaError('not enough memory', 0);
-  noteText(length);
+  recordText(length);
   allocate(added);
 }
 
@@ -212,7 +212,7 @@ export function detachedText(text: string): string {
 }
 
 /** Notes that the script has a text of this length. With long texts, the clock is checked after fewer steps. */
-export function noteText(length: number): void {
+export function recordText(length: number): void {
   if (length * run.stepsPerLook <= TEXT_BYTES_PER_LOOK) return;
   run.stepsPerLook = Math.floor(TEXT_BYTES_PER_LOOK / length);
   run.steps = Math.min(run.steps, run.stepsPerLook);

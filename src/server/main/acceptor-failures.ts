@@ -29,7 +29,7 @@ export type RecoverableRequests = {
 /** Most requests have a single reply. */
 export const oneReply = (): number => 1;
 
-export interface FailureParts {
+export interface FailureDeps {
   /** Returns true if the acceptor holds a latch, which means that the handler has failed in the middle of a change. */
   holdsLatch(): boolean;
   warn(text: string): void;
@@ -44,7 +44,7 @@ export interface FailureParts {
 export function answeringFailures(
   handlers: MessageHandlers<FromWorker>,
   further: RecoverableRequests,
-  parts: FailureParts,
+  deps: FailureDeps,
 ): MessageHandlers<FromWorker> {
   const guarded = { ...handlers };
   const recoverable: RecoverableRequests = {
@@ -58,10 +58,10 @@ export function answeringFailures(
       try {
         await handle(request);
       } catch (error) {
-        if (error instanceof ServerEndedError || parts.holdsLatch()) throw error;
-        parts.warn(`Internal error in ${kind}: ${isError(error) ? error.stack : error}`);
+        if (error instanceof ServerEndedError || deps.holdsLatch()) throw error;
+        deps.warn(`Internal error in ${kind}: ${isError(error) ? error.stack : error}`);
         const reply = `-${exceptionError(kind, error).replace(/[^ -~]/g, ' ')}\r\n`;
-        for (let i = countReplies(request); i > 0; i--) parts.answer(request, reply);
+        for (let i = countReplies(request); i > 0; i--) deps.answer(request, reply);
       }
     };
   }

@@ -26,7 +26,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
     log: ({ level, text }) => log.line(level, text),
     claim: (request) => answerClaim(claimsOf(acceptor.host), request),
-    'load-report': ({ worker, report }) => acceptor.router.noteReport(worker, report),
+    'load-report': ({ worker, report }) => acceptor.router.recordReport(worker, report),
     'client-leaves': ({ from, to, client }) =>
       supervisor.send(acceptor.newConnections.pass(from, to), { kind: 'client-arrives', client }, [client.handle]),
     'shuffle-clients': (message) => {

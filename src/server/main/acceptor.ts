@@ -32,7 +32,7 @@ import { TlsHandshakes } from '../net/tls-handshakes.ts';
 import { TlsStore } from '../net/tls-store.ts';
 import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
 import { DataDirectory, type DataMode, dataSetLocation } from '../persistence/data-directory.ts';
-import { noteClaim } from '../persistence/directory-claim.ts';
+import { recordClaim } from '../persistence/directory-claim.ts';
 import { DirectoryWatch } from '../persistence/directory-watch.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
 import { baseBytes } from '../persistence/journal-rewrite.ts';
@@ -329,7 +329,7 @@ export class Acceptor {
     timeout.close();
     this.acceptClients();
     for (const part of featureParts) await part.afterStart?.();
-    shutdown.noteServing();
+    shutdown.recordServing();
     this.logReadiness();
     this.manager.ready();
   }
@@ -366,7 +366,7 @@ export class Acceptor {
       saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
       await dataDirectory.takeOver(supervisor, access, journal, snapshots);
       dataDirectory.fence();
-      if (dataDirectory.hasDataSet) noteClaim(access.process, dataDirectory.location);
+      if (dataDirectory.hasDataSet) recordClaim(access.process, dataDirectory.location);
       if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(dataSetLocation(this.settings), journal.shards);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);

@@ -19,7 +19,7 @@ const IDLE: LoadReport = { busy: 0, cpu: 0, isContended: false, active: 0, local
 /** Below this busy share one worker is enough, so the idle cores need not be read. */
 const LIGHT_LOAD = 0.3;
 
-export interface ConnectionRouterParts {
+export interface ConnectionRouterDeps {
   settings: SettingsStore;
   owners: Pick<ShardOwners, 'inService'>;
   /** The acceptor's own counters. */
@@ -37,24 +37,24 @@ export interface ConnectionRouterParts {
 export class ConnectionRouter {
   /** True if this version of Node.js can move open connections. It is set at the start. */
   canMove = false;
-  private readonly parts: ConnectionRouterParts;
+  private readonly deps: ConnectionRouterDeps;
   private readonly needed = new ServingWorkers();
   /** The latest report of each worker. */
   private readonly latest = new Map<number, { report: LoadReport; atMs: number }>();
   private settledMs = 0;
 
-  constructor(parts: ConnectionRouterParts) {
-    this.parts = parts;
-    parts.counters[COUNTER.servingWorkers] = parts.owners.inService;
+  constructor(deps: ConnectionRouterDeps) {
+    this.deps = deps;
+    deps.counters[COUNTER.servingWorkers] = deps.owners.inService;
   }
 
   private get isOn(): boolean {
-    return this.canMove && this.parts.settings.text('connection-routing') === 'slot';
+    return this.canMove && this.deps.settings.text('connection-routing') === 'slot';
   }
 
   /** The number of serving workers. Workers 0 to `serving` - 1 get the connections that can move. */
   get serving(): number {
-    const { settings, owners } = this.parts;
+    const { settings, owners } = this.deps;
     // With rings, every owner runs commands anyway.
     if (!this.isOn || settings.text('cross-shard') === 'ring') return owners.inService;
     return Math.min(this.wanted, owners.inService);
@@ -62,29 +62,29 @@ export class ConnectionRouter {
 
   /** The number of workers that the load and the number of connections ask for. The pool starts those that are missing. */
   get wanted(): number {
-    const min = Math.ceil(this.parts.openConnections() / CONNECTIONS_PER_WORKER);
+    const min = Math.ceil(this.deps.openConnections() / CONNECTIONS_PER_WORKER);
     return Math.max(this.isOn ? this.needed.count : 1, min);
   }
 
-  noteReport(worker: number, report: LoadReport): void {
-    this.latest.set(worker, { report, atMs: this.parts.uptimeMs() });
+  recordReport(worker: number, report: LoadReport): void {
+    this.latest.set(worker, { report, atMs: this.deps.uptimeMs() });
   }
 
   /** Orders moves if they are needed. Called every ROUND_MS. */
   tick(): void {
-    if (this.isOn) this.decide(this.parts.uptimeMs());
-    this.parts.counters[COUNTER.servingWorkers] = this.serving;
+    if (this.isOn) this.decide(this.deps.uptimeMs());
+    this.deps.counters[COUNTER.servingWorkers] = this.serving;
   }
 
   /** Runs DEBUG SHUFFLE-CLIENTS: each worker passes its connections to the next one. */
   shuffle(): void {
-    const { inService } = this.parts.owners;
+    const { inService } = this.deps.owners;
     for (let worker = 0; worker < inService; worker++)
-      this.parts.send(worker, { kind: 'move-all-clients', to: (worker + 1) % inService });
+      this.deps.send(worker, { kind: 'move-all-clients', to: (worker + 1) % inService });
   }
 
   private decide(nowMs: number): void {
-    const { owners, isStuck, send } = this.parts;
+    const { owners, isStuck, send } = this.deps;
     const reports = Array.from({ length: owners.inService }, (_, worker) => {
       const latest = this.latest.get(worker);
       return latest === undefined || nowMs - latest.atMs > REPORT_VALID_MS ? IDLE : latest.report;
@@ -108,7 +108,7 @@ export class ConnectionRouter {
     const inService = reports.length;
     if (this.needed.count < inService) return inService;
     const usable = reports.reduce((sum, { active, movable }) => sum + Math.min(active, movable.length + 1), 0);
-    return Math.max(inService, Math.min(2 * inService, usable, this.parts.workerLimit()));
+    return Math.max(inService, Math.min(2 * inService, usable, this.deps.workerLimit()));
   }
 
   /**
@@ -121,7 +121,7 @@ export class ConnectionRouter {
     const busy = sum('busy');
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
     if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY };
-    const { idle, own } = this.parts.coreUse(nowMs);
+    const { idle, own } = this.deps.coreUse(nowMs);
     // Reports are older than this reading. When a load ends they still show busy workers, beside the cores that it has left idle.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
     return { busy: busy * current, cores: sum('cpu') * current + idle };

@@ -56,7 +56,7 @@ export function measureMemory(access: ShardAccess): ProcessUse {
   };
 }
 
-export interface ContainerWatchParts {
+export interface ContainerWatchDeps {
   readonly shared: ContainerLimit;
   readonly log: Pick<Log, 'line'>;
   /** See Host.memoryLimit. */
@@ -72,7 +72,7 @@ export interface ContainerWatchParts {
 export class ContainerWatch {
   /** True if little room is left. Nothing should then take memory ahead of its use. */
   isNear = false;
-  private readonly parts: ContainerWatchParts;
+  private readonly deps: ContainerWatchDeps;
   private limitBytes = 0;
   private nextReadMs = 0;
   private nextWarningMs = 0;
@@ -86,8 +86,8 @@ export class ContainerWatch {
   /** No key is evicted from data of this size (invariant 2). */
   private keptBytes = 0;
 
-  constructor(parts: ContainerWatchParts) {
-    this.parts = parts;
+  constructor(deps: ContainerWatchDeps) {
+    this.deps = deps;
   }
 
   /** The time until the next call of `tick`. */
@@ -99,22 +99,22 @@ export class ContainerWatch {
   /** Measures the process and publishes the bounds. `nowMs` is the monotonic time. */
   tick(nowMs: number): void {
     if (nowMs >= this.nextReadMs) this.followLimit(nowMs);
-    const { limitBytes, parts } = this;
+    const { limitBytes, deps } = this;
     if (limitBytes === 0) return;
     const reserve = Math.min(Math.max(limitBytes * RESERVE_SHARE, MIN_RESERVE_BYTES), limitBytes / 4);
     const soft = limitBytes - reserve;
-    const use = parts.measure();
+    const use = deps.measure();
     const bounds = this.boundsFor(use, soft, limitBytes - reserve / 2);
-    parts.shared.set(limitBytes, use.neededBytes, bounds);
+    deps.shared.set(limitBytes, use.neededBytes, bounds);
     const excessBytes = Math.min(use.neededBytes + use.reusableBytes - soft, use.reusableBytes);
-    if (excessBytes > 0) parts.returnPages(excessBytes);
+    if (excessBytes > 0) deps.returnPages(excessBytes);
     this.isNear = soft - use.neededBytes < NEAR_BYTES;
     this.checkMaxmemory(soft - (use.neededBytes - use.pageBytes));
     if (use.neededBytes > soft - MIB) this.warnOfLimit(use, nowMs);
   }
 
   private followLimit(nowMs: number): void {
-    const { readLimit, log, shared } = this.parts;
+    const { readLimit, log, shared } = this.deps;
     this.nextReadMs = nowMs + READ_LIMIT_MS;
     const bytes = readLimit();
     if (bytes === this.limitBytes) return;
@@ -147,11 +147,11 @@ export class ContainerWatch {
 
   /** Warns once for each value of maxmemory that is more than `roomBytes`. */
   private checkMaxmemory(roomBytes: number): void {
-    const maxmemory = this.parts.maxmemory();
+    const maxmemory = this.deps.maxmemory();
     if (maxmemory === this.checkedMaxmemory) return;
     this.checkedMaxmemory = maxmemory;
     if (maxmemory === 0 || maxmemory <= roomBytes) return;
-    this.parts.log.line(
+    this.deps.log.line(
       'warning',
       `maxmemory ${humanBytes(maxmemory)} does not fit into the container's memory limit of ${humanBytes(this.limitBytes)}, ` +
         `which leaves about ${humanBytes(Math.max(0, Math.floor(roomBytes)))} for data. Lower maxmemory, or raise the limit.`,
@@ -161,7 +161,7 @@ export class ContainerWatch {
   private warnOfLimit({ neededBytes, dataBytes }: ProcessUse, nowMs: number): void {
     if (nowMs < this.nextWarningMs) return;
     this.nextWarningMs = nowMs + WARN_AGAIN_MS;
-    this.parts.log.line(
+    this.deps.log.line(
       'warning',
       `Memory is near the container's limit of ${humanBytes(this.limitBytes)}: the process needs ${humanBytes(neededBytes)}, ` +
         `${humanBytes(dataBytes)} of it for data. Writes of clients evict keys by maxmemory-policy, or get OOM.`,

@@ -19,7 +19,7 @@ import type { ProcessMemory } from './process-memory.ts';
 /** These threads run little code, for which V8 would reserve 512 MB of address space each, and their objects die young. */
 const resourceLimits = { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 };
 
-export interface JournalThreadsParts {
+export interface JournalThreadsDeps {
   host: Host;
   memory: ProcessMemory;
   supervisor: Supervisor;
@@ -32,27 +32,27 @@ export interface JournalThreadsParts {
 
 /** Runs on the acceptor. It starts no journal thread if the journals feed a keeper. */
 export class JournalThreads {
-  private readonly parts: JournalThreadsParts;
+  private readonly deps: JournalThreadsDeps;
   private readonly control: JournalControl;
   private hasStarted = false;
   /** Resolves when the journal thread has loaded its code, or at once if none was started. Its death is reported by the supervisor. */
   running: Promise<void> = Promise.resolve();
 
-  constructor(parts: JournalThreadsParts) {
-    this.parts = parts;
-    this.control = new JournalControl(parts.memory.journal);
+  constructor(deps: JournalThreadsDeps) {
+    this.deps = deps;
+    this.control = new JournalControl(deps.memory.journal);
   }
 
   /** Starts the journal thread. */
   start(): void {
-    if (this.parts.memory.journal.feedsKeeper) return;
+    if (this.deps.memory.journal.feedsKeeper) return;
     this.hasStarted = true;
-    const { threads } = this.parts;
-    const { journal, shared, latencyEvents, settings } = this.parts.memory;
+    const { threads } = this.deps;
+    const { journal, shared, latencyEvents, settings } = this.deps.memory;
     const doorbells = { memory: shared.process, first: PROCESS.doorbells, stride: DOORBELL_WORDS, threads };
     const latency = { events: latencyEvents, numbers: settings.values, threshold: INDEX['latency-monitor-threshold'] };
     const thread = this.startThread('journal', { journal, doorbells, latency }, 'skein-journal', 'the journal thread');
-    const { host } = this.parts;
+    const { host } = this.deps;
     this.running = new Promise((resolve) => {
       const onMessage = (message: JournalReport | 'running') =>
         message === 'running' ? resolve() : this.onReport(message);
@@ -68,7 +68,7 @@ export class JournalThreads {
 
   /** Starts the journal thread, and the sync lanes when several files are to be synced at the same time. */
   tick(): void {
-    const { journal } = this.parts.memory;
+    const { journal } = this.deps.memory;
     this.startIfNeeded();
     if (!takeLaneRequest(journal)) return;
     for (let lane = 0; lane < journal.lanes; lane++)
@@ -78,13 +78,13 @@ export class JournalThreads {
   private startThread(file: string, workerData: object, name: string, title: string): Worker {
     // Other threads may close the files that this one has opened.
     const thread = newThread(file, { workerData, name, trackUnmanagedFds: false, resourceLimits });
-    this.parts.supervisor.watchJournal(thread, title);
-    this.parts.host.atExit(() => void thread.terminate());
+    this.deps.supervisor.watchJournal(thread, title);
+    this.deps.host.atExit(() => void thread.terminate());
     return thread;
   }
 
   private onReport({ state, shard, errno }: JournalReport): void {
-    const { settings, log, renewal } = this.parts;
+    const { settings, log, renewal } = this.deps;
     const works = settings.flag('appendonly') ? 'The journal files take writes again' : 'There is no journal any more';
     const fails = `The journal of shard ${shard} cannot be written: ${errnoText(errno)}. Writes are refused.`;
     log.line('warning', state === 0 ? works : fails);

@@ -8,7 +8,7 @@
  * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection in exchange.
  * Invariant 2: a move home never makes a worker so busy that the next round would relieve it.
  */
-import type { ConnectionLoad, LoadReport, MoveOrder } from '../threads/routing-messages.ts';
+import type { ConnectionLoad, LoadReport, MoveRequest } from '../threads/routing-messages.ts';
 
 /** A worker is relieved if its busy share is above BUSY, and GAP above that of another one. */
 const BUSY = 0.7;
@@ -18,7 +18,7 @@ const CROWDED = 1.5;
 /** The maximum number of moves per round. A move costs three threads some 50 µs each. */
 const MAX_MOVES = 128;
 
-export interface Move extends MoveOrder {
+export interface Move extends MoveRequest {
   readonly from: number;
 }
 

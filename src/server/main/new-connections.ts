@@ -37,7 +37,7 @@ interface Held {
   sinceMs: number;
 }
 
-export interface NewConnectionsParts {
+export interface NewConnectionsDeps {
   settings: SettingsStore;
   clock: Clock;
   access: Pick<ShardAccess, 'process' | 'heartbeats' | 'owners'>;
@@ -64,7 +64,7 @@ export interface NewConnectionsParts {
 
 /** Takes over the sockets that are passed to `accept`. They wait until `acceptAll` or `dropWaiting` is called. */
 export class NewConnections {
-  private readonly parts: NewConnectionsParts;
+  private readonly deps: NewConnectionsDeps;
   /** The number of connections that each worker has ever got, without those that have moved on. */
   private readonly handed: Float64Array;
   private accepting = false;
@@ -72,9 +72,9 @@ export class NewConnections {
   private readonly early: [socket: net.Socket, port: PortKind, nodePort: number][] = [];
   private readonly held: Held[] = [];
 
-  constructor(parts: NewConnectionsParts) {
-    this.parts = parts;
-    this.handed = new Float64Array(parts.workers);
+  constructor(deps: NewConnectionsDeps) {
+    this.deps = deps;
+    this.handed = new Float64Array(deps.workers);
   }
 
   get waiting(): number {
@@ -94,7 +94,7 @@ export class NewConnections {
   }
 
   accept(socket: net.Socket, port: PortKind, nodePort = -1): void {
-    const { settings, isOpen } = this.parts;
+    const { settings, isOpen } = this.deps;
     if (!this.accepting) this.early.push([socket, port, nodePort]);
     else if (settings.flag('protected-mode') && isOpen() && !isLoopback(socket.remoteAddress ?? ''))
       this.refuse(socket, port, DENIED);
@@ -104,14 +104,14 @@ export class NewConnections {
 
   private hand(socket: net.Socket, port: PortKind, nodePort: number): void {
     if (socket.destroyed) return;
-    const worker = nodePort < 0 ? this.choose(port) : this.parts.workerOfNode(nodePort);
+    const worker = nodePort < 0 ? this.choose(port) : this.deps.workerOfNode(nodePort);
     this.handed[worker]++;
-    this.parts.send(worker, socket, port, nodePort);
+    this.deps.send(worker, socket, port, nodePort);
   }
 
   /** Keeps a connection that cannot move, if a worker starts for it. Returns false if it need not wait. */
   private holdForNewWorker(socket: net.Socket, port: PortKind): boolean {
-    const { canMove, askForWorkers, access, clock } = this.parts;
+    const { canMove, askForWorkers, access, clock } = this.deps;
     if (port === 'tcp' && canMove()) return false;
     // A worker in a slow script cannot take such a connection, which may bring SCRIPT KILL.
     const workers = Math.max(this.workersForFixed(1), this.awake().length === 0 ? access.owners.inService + 1 : 1);
@@ -122,13 +122,13 @@ export class NewConnections {
 
   /** Returns the number of workers for the connections that cannot move, with `more` new ones. Those that are no clients yet count, too. */
   workersForFixed(more: number): number {
-    return Math.ceil((this.open + more - this.parts.movableClients()) / FIXED_PER_WORKER);
+    return Math.ceil((this.open + more - this.deps.movableClients()) / FIXED_PER_WORKER);
   }
 
   /** Gives out the held connections whose workers have started, will not start, or take too long. */
   releaseHeld(): void {
     if (this.held.length === 0) return;
-    const { askForWorkers, clock } = this.parts;
+    const { askForWorkers, clock } = this.deps;
     const oldestMs = this.awake().length === 0 ? Number.NEGATIVE_INFINITY : clock.uptimeMs() - MAX_HOLD_MS;
     for (const held of this.held.splice(0)) {
       if (held.sinceMs > oldestMs && askForWorkers(held.workers)) this.held.push(held);
@@ -139,7 +139,7 @@ export class NewConnections {
   /** Notes that an open connection has left worker `from`. Returns the worker that gets it, which is `to` if that one can take it. */
   pass(from: number, to: number): number {
     this.handed[from]--;
-    const takesIt = to !== ANY_WORKER && to < this.parts.access.owners.inService && !this.isStuck(to);
+    const takesIt = to !== ANY_WORKER && to < this.deps.access.owners.inService && !this.isStuck(to);
     const worker = takesIt ? to : this.choose('tcp');
     this.handed[worker]++;
     return worker;
@@ -151,12 +151,12 @@ export class NewConnections {
   }
 
   isStuck(worker: number, maxMs = STUCK_MS): boolean {
-    const { access, clock } = this.parts;
+    const { access, clock } = this.deps;
     return access.heartbeats.ageMs(FIRST_WORKER + worker, clock.monotonicMs()) > maxMs;
   }
 
   private inService(): number[] {
-    return Array.from({ length: this.parts.access.owners.inService }, (_, worker) => worker);
+    return Array.from({ length: this.deps.access.owners.inService }, (_, worker) => worker);
   }
 
   /** Returns the workers in service that are not stuck. */
@@ -165,16 +165,16 @@ export class NewConnections {
   }
 
   private refuse(socket: net.Socket, port: PortKind, text: string): void {
-    this.parts.counters[COUNTER.connectionsRejected]++;
+    this.deps.counters[COUNTER.connectionsRejected]++;
     // Connections pile up at workers that hang. A probe must not take the refusal that follows for a sign of life.
     if (this.inService().every((worker) => this.isStuck(worker, HUNG_MS))) socket.destroy();
-    else this.parts.refuse(socket, port, text);
+    else this.deps.refuse(socket, port, text);
   }
 
   /** Returns the number of a worker's open connections. The worker counts the ended ones in 32 bits, which wrap. */
   openOf(worker: number): number {
     return (
-      (this.handed[worker] - Atomics.load(this.parts.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
+      (this.handed[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
     );
   }
 
@@ -186,7 +186,7 @@ export class NewConnections {
     const awake = this.awake();
     const candidates =
       awake.length > 0
-        ? awake.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.parts.serving() : undefined)
+        ? awake.slice(0, port === 'tcp' && this.open < FEW_CONNECTIONS ? this.deps.serving() : undefined)
         : this.inService();
     return candidates.reduce((best, worker) => (this.openOf(worker) < this.openOf(best) ? worker : best));
   }

@@ -17,7 +17,7 @@ const MAX_WAIT_MS = 10_000;
 /** The record of TLS for the fatal alert "internal error", which needs no handshake. */
 const TLS_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 80]);
 
-export interface RefusalsParts {
+export interface RefusalsDeps {
   host: Pick<Host, 'after'>;
   settings: Pick<SettingsStore, 'flag'>;
   handshakes: Pick<TlsHandshakes, 'begin'>;
@@ -25,17 +25,17 @@ export interface RefusalsParts {
 
 /** Owns the refused sockets. One that it keeps open is destroyed after MAX_WAIT_MS at the latest. */
 export class Refusals {
-  private readonly parts: RefusalsParts;
+  private readonly deps: RefusalsDeps;
   /** The open connections, the oldest first, each with its port and its client's address. */
   private readonly open = new Map<Socket, string>();
 
-  constructor(parts: RefusalsParts) {
-    this.parts = parts;
+  constructor(deps: RefusalsDeps) {
+    this.deps = deps;
   }
 
   /** Takes over a new, paused socket. `reply` is the error for Redis clients, with its minus sign and line end. */
   refuse(socket: Socket, port: PortKind, reply: string): void {
-    const { settings, handshakes } = this.parts;
+    const { settings, handshakes } = this.deps;
     if (port === 'tcp') return closeWith(socket, reply);
     // Excess clients get no TLS handshake, which would be more work than serving them. The alert shows `skein health` that the server lives.
     if (port === 'tls' && reply === TOO_MANY) return closeWith(socket, TLS_ALERT);
@@ -56,7 +56,7 @@ export class Refusals {
   private keep(socket: Socket, port: PortKind): void {
     if (this.open.size >= MAX_REFUSED) this.dropOne();
     this.open.set(socket, `${port} ${socket.remoteAddress}`);
-    const timer = this.parts.host.after(MAX_WAIT_MS, () => socket.destroy());
+    const timer = this.deps.host.after(MAX_WAIT_MS, () => socket.destroy());
     socket.on('close', () => {
       timer.close();
       this.open.delete(socket);

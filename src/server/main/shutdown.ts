@@ -53,7 +53,7 @@ export interface ShutdownHooks {
   afterStop?(): void;
 }
 
-export interface ShutdownParts {
+export interface ShutdownDeps {
   host: Host;
   log: Log;
   settings: SettingsStore;
@@ -80,7 +80,7 @@ export interface ShutdownParts {
 export class Shutdown {
   /** True while the shutdown has begun, but still waits for ShutdownHooks.handOver. */
   isHandingOver = false;
-  private readonly parts: ShutdownParts;
+  private readonly deps: ShutdownDeps;
   private readonly control: JournalControl;
   /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
@@ -92,14 +92,14 @@ export class Shutdown {
   /** True once the server has served, so that the journal thread can run the last sync. */
   private served = false;
 
-  constructor(parts: ShutdownParts) {
-    this.parts = parts;
-    this.control = new JournalControl(parts.journal);
+  constructor(deps: ShutdownDeps) {
+    this.deps = deps;
+    this.control = new JournalControl(deps.journal);
   }
 
   /** Handles signals and uncaught errors. */
   watchProcess(): void {
-    this.parts.host.follow({
+    this.deps.host.follow({
       onSignal: (name) => this.onSignal(name),
       onAbort: () => this.onAbort(),
       onError: (error) => this.die(stackOf(error)),
@@ -107,7 +107,7 @@ export class Shutdown {
   }
 
   /** Notes that the data is loaded. */
-  noteServing(): void {
+  recordServing(): void {
     this.served = true;
   }
 
@@ -116,11 +116,11 @@ export class Shutdown {
   }
 
   private get isLoading(): boolean {
-    return (this.parts.access.stateBits() & STATE.loading) !== 0;
+    return (this.deps.access.stateBits() & STATE.loading) !== 0;
   }
 
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
-    const { log, settings, host } = this.parts;
+    const { log, settings, host } = this.deps;
     const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
     const nowMs = host.clock.uptimeMs();
     if (HAS_ECHO && nowMs - this.signalledMs < ECHO_MS) return;
@@ -143,9 +143,9 @@ export class Shutdown {
 
   /** Runs a clean shutdown. `refuse` gets an error reply if that is not possible; otherwise the client sees its connection close. */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
-    const { log, access, supervisor, hooks } = this.parts;
+    const { log, access, supervisor, hooks } = this.deps;
     if (this.isLoading) return this.leaveWhileLoading();
-    if (this.parts.isBusy()) {
+    if (this.deps.isBusy()) {
       // The script may never end, and its changes are not published. Clients get here only with SHUTDOWN NOSAVE.
       log.line('warning', 'A script is busy: exiting now, without waiting for its end');
       this.leave(0);
@@ -157,7 +157,7 @@ export class Shutdown {
       if (isUrgent && !this.interruptDrain('hurried')) supervisor.broadcast({ kind: 'stop', now: true });
       return;
     }
-    this.parts.checkDirectory();
+    this.deps.checkDirectory();
     if (this.control.state !== 0 && !request.force) {
       log.line(
         'warning',
@@ -174,11 +174,11 @@ export class Shutdown {
     this.isHandingOver = true;
     if (!request.now) for (const hook of hooks) await hook.handOver?.();
     this.isHandingOver = false;
-    this.parts.manager.send('STOPPING=1\n');
+    this.deps.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
-    await this.parts.stopSaving();
+    await this.deps.stopSaving();
     if (!(await this.saved(request))) return this.goOn();
-    this.parts.stopListening();
+    this.deps.stopListening();
     for (const hook of hooks) await hook.beforeStop?.();
     await this.quiesce();
     supervisor.broadcast({ kind: 'stop', now: request.now || this.forced });
@@ -189,26 +189,26 @@ export class Shutdown {
   /** Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas. Its later steps cannot be aborted. */
   abort(): boolean {
     const isAborted = this.interruptDrain('aborted');
-    if (isAborted) this.parts.log.line('notice', 'Shutdown manually aborted.');
+    if (isAborted) this.deps.log.line('notice', 'Shutdown manually aborted.');
     return isAborted;
   }
 
   private interruptDrain(how: 'hurried' | 'aborted'): boolean {
-    return this.parts.hooks.some((hook) => hook.interruptDrain?.(how) === true);
+    return this.deps.hooks.some((hook) => hook.interruptDrain?.(how) === true);
   }
 
   /** Returns to serving after the shutdown has failed or was aborted. */
   private goOn(): void {
     this.begun = this.forced = false;
-    Atomics.store(this.parts.access.process, PROCESS.stopping, 0);
+    Atomics.store(this.deps.access.process, PROCESS.stopping, 0);
     this.signalledMs = Number.NEGATIVE_INFINITY;
-    for (const hook of this.parts.hooks) hook.cancelStop?.();
+    for (const hook of this.deps.hooks) hook.cancelStop?.();
     for (const refuse of this.refusals.splice(0)) refuse(REFUSED);
   }
 
   /** Waits until every worker has sent the replies for blocked clients of other workers. Only then may a worker stop. */
   private async quiesce(): Promise<void> {
-    const { supervisor } = this.parts;
+    const { supervisor } = this.deps;
     const quiet = supervisor.nextOfAll('quiet');
     supervisor.broadcast({ kind: 'quiesce' });
     await quiet;
@@ -218,41 +218,41 @@ export class Shutdown {
    * Takes the final snapshot if it was asked for, or if there are save points and no journal. Returns false if it failed and the server must go on.
    */
   private async saved(request: ShutdownRequest): Promise<boolean> {
-    const { settings, access, log, save } = this.parts;
+    const { settings, access, log, save } = this.deps;
     const wanted = request.save ?? (settings.text('save') !== '' && this.control.policy(0) === POLICY.none);
     if (!wanted) return true;
     log.line('notice', 'Saving the final RDB snapshot before exiting.');
-    this.parts.manager.send('STATUS=Saving the final RDB snapshot\n');
+    this.deps.manager.send('STATUS=Saving the final RDB snapshot\n');
     const errorText = await save();
     if (errorText === null || this.forced) return true;
     // Writes are accepted again before the log says that the server stays.
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, false));
     log.line('warning', "Error trying to save the DB, can't exit.");
-    this.parts.manager.send("STATUS=Error trying to save the DB, can't exit.\n");
+    this.deps.manager.send("STATUS=Error trying to save the DB, can't exit.\n");
     return false;
   }
 
   /** Syncs the journals and exits. All workers must have stopped. */
   private async finish(): Promise<never> {
-    this.parts.checkDirectory();
+    this.deps.checkDirectory();
     const clean = await this.stopJournal();
-    if (clean) this.parts.removeCommitLog();
-    if (clean) for (const hook of this.parts.hooks) hook.afterStop?.();
-    this.parts.log.line(
+    if (clean) this.deps.removeCommitLog();
+    if (clean) for (const hook of this.deps.hooks) hook.afterStop?.();
+    this.deps.log.line(
       'warning',
       clean ? 'Skein is now ready to exit, bye bye...' : 'The journal could not be written to its end',
     );
     this.removeFiles();
     // After any other end threads may still write, so the locks last as long as the process.
-    if (clean) claimsOf(this.parts.host).releaseAll();
-    if (clean || this.forced) this.parts.host.exit(0, '');
-    this.parts.host.exit(1, 'The journal could not be written to its end');
+    if (clean) claimsOf(this.deps.host).releaseAll();
+    if (clean || this.forced) this.deps.host.exit(0, '');
+    this.deps.host.exit(1, 'The journal could not be written to its end');
   }
 
   /** Has the journal thread write, sync and seal all files. Returns false if it could not. */
   private async stopJournal(): Promise<boolean> {
     const { control } = this;
-    const { host, hasJournalThread, supervisor } = this.parts;
+    const { host, hasJournalThread, supervisor } = this.deps;
     if (!hasJournalThread()) return control.state === 0;
     supervisor.expectJournalEnd();
     control.stop();
@@ -267,19 +267,19 @@ export class Shutdown {
     this.begun = true;
     if (this.served) await this.finish();
     this.removeFiles();
-    this.parts.host.exit(0, '');
+    this.deps.host.exit(0, '');
   }
 
   private leave(code: number): never {
     // This comes first, so that clients that see their connection close cannot connect again.
-    this.parts.stopListening();
-    writeOutJournals(this.parts.journal);
+    this.deps.stopListening();
+    writeOutJournals(this.deps.journal);
     this.removeFiles();
-    this.parts.host.exit(code, code === 0 ? '' : 'The server was ended by a second signal');
+    this.deps.host.exit(code, code === 0 ? '' : 'The server was ended by a second signal');
   }
 
   private removeFiles(): void {
-    const { settings } = this.parts;
+    const { settings } = this.deps;
     const snapshot = `${settings.path('dir')}/${temporaryName(settings)}`;
     for (const path of [settings.path('pidfile'), settings.path('unixsocket'), snapshot]) {
       try {
@@ -297,21 +297,21 @@ export class Shutdown {
   }
 
   private poisoned(): number {
-    return this.parts.access.headers.findIndex((header) => Atomics.load(header.i32, SHARD.poisoned) !== 0);
+    return this.deps.access.headers.findIndex((header) => Atomics.load(header.i32, SHARD.poisoned) !== 0);
   }
 
   /** Ends the process after a thread died or a bug was found. */
   die(text: string): never {
     const shard = this.poisoned();
-    const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left half changed) `}${this.parts.log.shown(text)}`;
+    const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left half changed) `}${this.deps.log.shown(text)}`;
     this.report(shown);
-    this.parts.host.complain(`=== ${shown}`);
-    writeOutJournals(this.parts.journal);
-    this.parts.host.exit(1, shown);
+    this.deps.host.complain(`=== ${shown}`);
+    writeOutJournals(this.deps.journal);
+    this.deps.host.exit(1, shown);
   }
 
   private report(error: string): void {
-    const { log, settings, access, host } = this.parts;
+    const { log, settings, access, host } = this.deps;
     const isWanted = settings.flag('crash-log-enabled');
     log.line(
       'warning',
@@ -322,6 +322,6 @@ export class Shutdown {
   /** Handles SIGABRT: reports and writes the journals. The process then aborts, so that the system can write a core dump. */
   private onAbort(): void {
     this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));
-    writeOutJournals(this.parts.journal);
+    writeOutJournals(this.deps.journal);
   }
 }

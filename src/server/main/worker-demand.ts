@@ -9,7 +9,7 @@ export class WorkerDemand {
   private peak = 1;
 
   /** Notes how many workers are needed now. `idleMs` is the period. */
-  note(needed: number, uptimeMs: number, idleMs: number): void {
+  record(needed: number, uptimeMs: number, idleMs: number): void {
     this.peak = Math.max(this.peak, needed);
     if (needed < this.count && uptimeMs - this.sinceMs < idleMs) return;
     this.count = this.peak;

@@ -71,7 +71,7 @@ export class WorkerPool {
     const { access, shutdown } = this.acceptor;
     const { inService } = access.owners;
     if (workers <= inService || shutdown.hasBegun) return false;
-    const wanted = this.noteNeed(workers);
+    const wanted = this.recordNeed(workers);
     if (wanted > inService && this.changes === 0) this.changeTo(wanted);
     return wanted > inService;
   }
@@ -81,7 +81,7 @@ export class WorkerPool {
     const { owners } = this.acceptor.access;
     const useful = Math.min(this.range.max, owners.ofShard.length);
     if (useful <= owners.inService) return;
-    const wanted = this.noteNeed(Math.min(Math.ceil(bytes() / LOAD_BYTES_PER_WORKER), useful));
+    const wanted = this.recordNeed(Math.min(Math.ceil(bytes() / LOAD_BYTES_PER_WORKER), useful));
     if (wanted > owners.inService) await this.inTurn(() => this.resize(Math.min(wanted, this.range.max)));
   }
 
@@ -91,7 +91,7 @@ export class WorkerPool {
    */
   tick(): void {
     const { host, access, shutdown, router } = this.acceptor;
-    const wanted = this.noteNeed(Math.max(router.wanted, this.workersToKeep()));
+    const wanted = this.recordNeed(Math.max(router.wanted, this.workersToKeep()));
     if (this.changes > 0 || shutdown.hasBegun) return;
     if (wanted !== access.owners.inService) return this.changeTo(wanted);
     for (const worker of access.owners.running())
@@ -128,11 +128,11 @@ export class WorkerPool {
   }
 
   /** Notes that this many workers are needed now. Returns the number that should be in service. */
-  private noteNeed(workers: number): number {
+  private recordNeed(workers: number): number {
     const { host, settings, access } = this.acceptor;
     const { min, max } = this.range;
     const nowMs = host.clock.uptimeMs();
-    this.demand.note(Math.max(workers, min), nowMs, settings.number('worker-idle-time') * 1000);
+    this.demand.record(Math.max(workers, min), nowMs, settings.number('worker-idle-time') * 1000);
     this.demand.limitTo(nowMs < this.retryMs ? Math.min(Math.max(access.owners.inService, min), max) : max);
     return this.demand.count;
   }

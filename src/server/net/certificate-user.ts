@@ -1,7 +1,7 @@
 /** The setting tls-auth-clients-user: a client's certificate names its user. */
 import type { TLSSocket } from 'node:tls';
 import { logIn } from '../../engine/api/authentication.ts';
-import { noteRefusal } from '../../engine/api/refusals.ts';
+import { recordRefusal } from '../../engine/api/refusals.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { certificateError } from './node-internals/tls-accepting.ts';
 
@@ -18,7 +18,7 @@ export function logInByCertificate(session: Session, socket: TLSSocket): void {
   const names = texts.map((text) => Buffer.from(text).toString('latin1'));
   const user = names.map((name) => users.find(name)).find((one) => one?.isOn);
   if (user) logIn(session, (session.certifiedUser = user));
-  else if (names.length > 0) noteRefusal(session, 'tls-cert', '', false, names[0]);
+  else if (names.length > 0) recordRefusal(session, 'tls-cert', '', false, names[0]);
 }
 
 /** Returns the URIs in a list of alternative names. Node.js writes a name with special characters as JSON, and escapes its commas. */

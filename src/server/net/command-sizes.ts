@@ -6,18 +6,18 @@ import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
  * Notes the size of the first command that was read from `pos` on, and cuts the pipeline so that the others are read again. Called if one
  * of the commands may be large enough for COMMANDLOG, or if HOTKEYS wants to see them all.
  */
-export function noteRequest(session: Session, pipeline: PipelineReader, pos: number): void {
+export function recordRequest(session: Session, pipeline: PipelineReader, pos: number): void {
   const { sizeLogs, hotKeys } = session.server;
   const bytes = pipeline.ends[0] - pos;
   pipeline.count = 1;
-  sizeLogs.noteRequest(pipeline.commands[0], pipeline.args[0], bytes, session);
+  sizeLogs.recordRequest(pipeline.commands[0], pipeline.args[0], bytes, session);
   if (hotKeys.isActive) hotKeys.begin(bytes);
 }
 
 /** Notes the reply to command `i`, if it is large enough for COMMANDLOG, and for HOTKEYS. */
-export function noteReply(session: Session, pipeline: PipelineReader, i: number, bytes: number): void {
+export function recordReply(session: Session, pipeline: PipelineReader, i: number, bytes: number): void {
   const { sizeLogs, hotKeys } = session.server;
   const [command, args] = [pipeline.commands[i], pipeline.args[i]];
-  sizeLogs.noteReply(command, args, bytes, session);
+  sizeLogs.recordReply(command, args, bytes, session);
   if (hotKeys.isActive) hotKeys.end(command, args, bytes);
 }

@@ -31,7 +31,7 @@ export interface ConnectionThread {
   readonly clientMemory: ClientMemory;
   readonly batchClock: BatchClock;
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
-  readonly loadMeter: { noteBatch(connection: Connection, ms: number): void };
+  readonly loadMeter: { recordBatch(connection: Connection, ms: number): void };
   /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
   sendAway(session: Session, handle: object, input: Uint8Array, to: number): void;
   /** Returns the monotonic time in ms, and brings `limits` up to date. */

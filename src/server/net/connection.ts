@@ -28,7 +28,7 @@ import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
-import { noteReply, noteRequest } from './command-sizes.ts';
+import { recordReply, recordRequest } from './command-sizes.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { ConnectionThread } from './connection-thread.ts';
@@ -109,7 +109,7 @@ export class Connection implements Peer, OutputOwner {
       this.hasBacklog = true;
       // A client that sends is not idle.
       this.session.nowMs = this.thread.readClock();
-      this.noteSizes();
+      this.recordSizes();
       if (!this.isPaused) this.runInput();
       else if (this.isLeaving) this.scheduleResume();
     } else if (input.buf === null) this.run(buf, start, end);
@@ -212,7 +212,7 @@ export class Connection implements Peer, OutputOwner {
     const next = this.runCommands(buf, pos, end, pipeline);
     thread.reply.max = Number.POSITIVE_INFINITY;
     pipeline.release();
-    thread.loadMeter.noteBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
+    thread.loadMeter.recordBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end);
     else if (buf === this.input.buf) this.input.drop();
@@ -245,7 +245,7 @@ export class Connection implements Peer, OutputOwner {
         if (next === PROTOCOL_ERROR) this.protocolError();
         return next === NEED_MORE ? pos : end;
       }
-      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) noteRequest(session, pipeline, pos);
+      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) recordRequest(session, pipeline, pos);
       for (let i = 0; i < pipeline.count; i++) {
         if (untilClock <= 0) {
           if (this.nextSegment()) endsAt = stopAt = -1;
@@ -276,7 +276,7 @@ export class Connection implements Peer, OutputOwner {
           return end;
         }
         if (reply.pos > stopAt) {
-          noteReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt));
+          recordReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt));
           if (reply.pos > endsAt) {
             this.hasBacklog = pos < end;
             return pos;
@@ -382,7 +382,7 @@ export class Connection implements Peer, OutputOwner {
     // Other clients may cache the same keys: their invalidations leave before this reply.
     const pushesFirst = this.session.tracking !== null && pushes.isGathered;
     outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);
-    this.noteOutput();
+    this.recordOutput();
     if (!this.closed) this.thread.clientRecords.countCommands(this.session.record, this.session.takeNewCommands());
     // MULTI, WATCH and subscriptions use memory, too.
     this.thread.clientMemory.enforce(this.session.nowMs);
@@ -390,17 +390,17 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /** Called after the amount of output has changed. */
-  private noteOutput(): void {
+  private recordOutput(): void {
     const { bytes } = this.output;
     if (bytes > this.thread.limits.batchBytes && this.output.isBackedUp) this.draining = true;
     if (this.draining && this.session.isProxied && this.acceptsInput) this.socket.resume();
     if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
     if (this.output.isWorthShowing || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes)
-      this.noteSizes();
+      this.recordSizes();
   }
 
   /** Shows the sizes of the buffers in CLIENT LIST. */
-  private noteSizes(): void {
+  private recordSizes(): void {
     if (this.closed) return;
     const { bytes: queryBytes, freeBytes: queryFreeBytes } = this.input;
     const { bytes: outputBytes } = this.output;
@@ -479,7 +479,7 @@ export class Connection implements Peer, OutputOwner {
     }
     pushes.clear();
     this.thread.outbox.endShared(this.output, shared, sharedStart, sharedStart + bytes);
-    this.noteOutput();
+    this.recordOutput();
     if (this.hasBacklog) this.scheduleResume();
   }
 
@@ -525,7 +525,7 @@ export class Connection implements Peer, OutputOwner {
   onOutputSent(): void {
     if (this.closed) return;
     for (const state of this.session.stateList) state.onOutputSent();
-    this.noteOutput();
+    this.recordOutput();
     if (this.ending) return this.endAfterOutput();
     if (this.destination !== STAYS) this.scheduleResume();
     if (this.closed || !this.draining) return;
@@ -590,7 +590,7 @@ export class Connection implements Peer, OutputOwner {
     const own = input.buf === null ? [] : [input.buf.subarray(input.start, input.end)];
     const unparsed = new Uint8Array(Buffer.concat([...own, ...released.input]));
     input.drop();
-    this.noteSizes();
+    this.recordSizes();
     this.output.closed = true;
     session.peer = null;
     this.thread.sendAway(session, released.handle, unparsed, destination);
@@ -672,7 +672,7 @@ export class Connection implements Peer, OutputOwner {
 
   private closeOverLimit(counter: number, before: string, after: string): void {
     if (this.closed) return;
-    this.noteSizes();
+    this.recordSizes();
     this.thread.counters[counter]++;
     this.thread.logClosing(this.session, before, after);
     this.close();
@@ -688,6 +688,6 @@ export class Connection implements Peer, OutputOwner {
     if (timeoutSeconds > 0 && session.mayTimeOut && nowMs - session.nowMs > timeoutSeconds * 1000) return this.close();
     // The settings may have changed.
     if (output.hardCapacity() < 0 || output.exceedsSoftLimit(nowMs)) this.closeOverOutput();
-    this.noteSizes();
+    this.recordSizes();
   }
 }

@@ -33,7 +33,7 @@ export class LoadMeter {
     this.counters = counters;
   }
 
-  noteBatch(connection: Connection, ms: number): void {
+  recordBatch(connection: Connection, ms: number): void {
     this.batchMs += ms;
     if (!this.isOn) return;
     const { traffic } = connection.session;

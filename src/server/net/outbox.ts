@@ -76,7 +76,7 @@ export interface Durability {
   syncHere(): void;
 }
 
-export interface OutboxParts {
+export interface OutboxDeps {
   reply: ReplyWriter;
   batch: BatchEffects;
   /** The source of the durability rules that are in force. */
@@ -110,7 +110,7 @@ const MAX_STAGED_BYTES = 128 * 1024;
 
 /** Collects the output of a worker's connections, and sends it once the changes that it shows are written or durable, as the policies require. */
 export class Outbox {
-  private readonly parts: OutboxParts;
+  private readonly deps: OutboxDeps;
   private readonly reply: ReplyWriter;
   private readonly batch: BatchEffects;
   private readonly journals: readonly Journal[];
@@ -142,15 +142,15 @@ export class Outbox {
   /** An optional wrapper that times the drains of `flush`, for LATENCY. */
   watchDrain: ((drain: () => number) => number) | null = null;
 
-  constructor(parts: OutboxParts) {
-    this.parts = parts;
-    this.reply = parts.reply;
-    this.batch = parts.batch;
-    this.journals = parts.journals;
-    this.durability = parts.durability;
-    this.commitWait = new JournalWait(parts.journals, (shard) => this.isRuled || this.durability.isAlways(shard));
-    this.drainNeeded = new Uint8Array(parts.journals.length);
-    this.drainTo = new Float64Array(parts.journals.length);
+  constructor(deps: OutboxDeps) {
+    this.deps = deps;
+    this.reply = deps.reply;
+    this.batch = deps.batch;
+    this.journals = deps.journals;
+    this.durability = deps.durability;
+    this.commitWait = new JournalWait(deps.journals, (shard) => this.isRuled || this.durability.isAlways(shard));
+    this.drainNeeded = new Uint8Array(deps.journals.length);
+    this.drainTo = new Float64Array(deps.journals.length);
   }
 
   // ---- staging
@@ -214,7 +214,7 @@ export class Outbox {
   /** Notes which journals must be drained for the batch, and clears the batch. Returns the positions that must be durable. */
   private checkTouched(sink: OutputSink): number[] {
     const { batch } = this;
-    this.parts.ctx.refreshRules();
+    this.deps.ctx.refreshRules();
     let positions = NO_POSITIONS;
     let enabled = false;
     let mayWait = false;
@@ -232,8 +232,8 @@ export class Outbox {
       else positions.push(shard, position);
     }
     positions = this.commitWait.withTickets(positions);
-    if (positions !== NO_POSITIONS) this.parts.pacing.noteWaiter(sink);
-    else if (mayWait && !batch.wrote) this.parts.pacing.noteReader(sink);
+    if (positions !== NO_POSITIONS) this.deps.pacing.recordWaiter(sink);
+    else if (mayWait && !batch.wrote) this.deps.pacing.markReader(sink);
     batch.clear();
     // Recovery cuts off a transaction that is not in all files, and with it all records after its parts.
     if (enabled && this.journals[0].partsUndrained()) this.needAllDrained();
@@ -243,7 +243,7 @@ export class Outbox {
 
   /** Returns true if what the batch touched in this shard must be durable before the replies are sent. */
   private mustWait(shard: number): boolean {
-    const { rules } = this.parts.ctx;
+    const { rules } = this.deps.ctx;
     if (rules === null) return this.durability.isAlways(shard);
     return this.batch.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));
   }
@@ -297,14 +297,14 @@ export class Outbox {
   private scheduleFlush(): void {
     if (this.scheduled) return;
     this.scheduled = true;
-    this.parts.transport.afterTurn(this.flush);
+    this.deps.transport.afterTurn(this.flush);
   }
 
   /** Drains the journals that staged outputs depend on, then sends or holds the outputs. */
   readonly flush = (): void => {
     this.scheduled = false;
-    if (this.waitingStaged && !this.isRuled && !this.parts.pacing.leavesSync()) {
-      if (this.parts.pacing.gathersMore(this.stagedCount + this.firstCount, this.commitWait.quietMs))
+    if (this.waitingStaged && !this.isRuled && !this.deps.pacing.leavesSync()) {
+      if (this.deps.pacing.gathersMore(this.stagedCount + this.firstCount, this.commitWait.quietMs))
         return this.scheduleFlush();
       this.durability.syncHere();
     }
@@ -415,7 +415,7 @@ export class Outbox {
 
   /** True if durability rules demand `always` for some keys, even in shards with another policy. */
   private get isRuled(): boolean {
-    return this.parts.ctx.rules?.hasAlways === true;
+    return this.deps.ctx.rules?.hasAlways === true;
   }
 
   // ---- held outputs
@@ -435,7 +435,7 @@ export class Outbox {
   private scheduleRelease(): void {
     if (this.releaseScheduled) return;
     this.releaseScheduled = true;
-    this.parts.transport.afterTurn(this.release);
+    this.deps.transport.afterTurn(this.release);
   }
 
   /** Sends the held outputs that are durable now. Called when the journal thread wakes this worker. */
@@ -443,8 +443,8 @@ export class Outbox {
     this.releaseScheduled = false;
     if (this.holders.size === 0) return;
     this.releaseDurable();
-    if (this.holders.size > 0 && !this.isRuled && !this.parts.pacing.hasReaders) {
-      this.parts.transport.flush();
+    if (this.holders.size > 0 && !this.isRuled && !this.deps.pacing.hasReaders) {
+      this.deps.transport.flush();
       this.durability.syncHere();
       this.releaseDurable();
     }
@@ -485,7 +485,7 @@ export class Outbox {
           continue;
         }
         const before = output.bytes.length;
-        output.bytes = withErrors(output.bytes, output.start, output.written, this.parts.unsaved);
+        output.bytes = withErrors(output.bytes, output.start, output.written, this.deps.unsaved);
         output.positions = NO_POSITIONS;
         output.wrote = false;
         sink.owedBytes += output.bytes.length - before;

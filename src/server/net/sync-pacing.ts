@@ -17,7 +17,7 @@ const MAX_WAIT_MS = 1;
 /** After a read, this many syncs are left to the journal thread: the reader's next command is probably on its way. */
 export const SYNCS_AFTER_READ = 8;
 
-export interface SyncPacingParts {
+export interface SyncPacingDeps {
   /** Returns the number of this worker's connections. */
   connections: () => number;
   /** Returns true if no other thread has run a group commit since this worker's last one. */
@@ -27,7 +27,7 @@ export interface SyncPacingParts {
 
 /** Tells a worker's outbox whether to sync now, to gather more outputs first, or to leave the sync to the journal thread. */
 export class SyncPacing {
-  private readonly parts: SyncPacingParts;
+  private readonly deps: SyncPacingDeps;
   /** The number of staged outputs when the sync was last delayed, and how often it has been delayed. */
   private gathered = 0;
   private turns = 0;
@@ -39,8 +39,8 @@ export class SyncPacing {
   private lastReader: object | null = null;
   private syncsToLeave = 0;
 
-  constructor(parts: SyncPacingParts) {
-    this.parts = parts;
+  constructor(deps: SyncPacingDeps) {
+    this.deps = deps;
   }
 
   /** True if a sync on this thread would delay clients whose replies need none. */
@@ -49,13 +49,13 @@ export class SyncPacing {
   }
 
   /** Notes that the client has read keys whose changes are durable. */
-  noteReader(client: object): void {
+  markReader(client: object): void {
     this.lastReader = client;
     this.syncsToLeave = SYNCS_AFTER_READ;
   }
 
   /** Notes that the client's reply waits for a sync. A single client that reads and writes in turn gains nothing from the journal thread. */
-  noteWaiter(client: object): void {
+  recordWaiter(client: object): void {
     if (client === this.lastReader) this.syncsToLeave = 0;
   }
 
@@ -72,7 +72,7 @@ export class SyncPacing {
    * a dozen commands. Without the delay, half of the clients would always wait for the sync of the other half. See CommitWait for `quietMs`.
    */
   gathersMore(outputs: number, quietMs = 0): boolean {
-    const { connections, syncsAlone } = this.parts;
+    const { connections, syncsAlone } = this.deps;
     if (outputs < Math.min(MAX_GATHERED, connections())) {
       const hasGrown = outputs > this.gathered;
       const expectsMore = quietMs > 0 && this.expectsMore(outputs, quietMs);
@@ -90,7 +90,7 @@ export class SyncPacing {
   /** Returns true while the clients of the last commit send again, one after the other. A crowd may double from one commit to the next. */
   private expectsMore(outputs: number, quietMs: number): boolean {
     if (this.lastOutputs < CROWD || outputs >= 2 * this.lastOutputs) return false;
-    const nowMs = this.parts.uptimeMs();
+    const nowMs = this.deps.uptimeMs();
     if (this.turns === 0) this.firstMs = nowMs;
     if (outputs > this.gathered) this.latestMs = nowMs;
     return nowMs - this.latestMs < quietMs && nowMs - this.firstMs < MAX_WAIT_MS;

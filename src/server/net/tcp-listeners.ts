@@ -48,7 +48,7 @@ export interface NodePorts {
   publish(count: number, port: number, tlsPort: number): void;
 }
 
-export interface TcpListenersParts {
+export interface TcpListenersDeps {
   settings: SettingsStore;
   tls: TlsStore;
   accept: (socket: net.Socket, port: PortKind, nodePort: number) => void;
@@ -57,7 +57,7 @@ export interface TcpListenersParts {
 
 /** Keeps the acceptor's listening sockets in line with the settings, and passes each new connection to `accept`. */
 export class TcpListeners {
-  private readonly parts: TcpListenersParts;
+  private readonly deps: TcpListenersDeps;
   private readonly kinds = allPorts();
   private readonly open: Listening[] = this.kinds.map(() => ({ endpoint: { port: 0, bind: '' }, servers: [] }));
   /** The number of nodes that have ports. It never falls (rule "every map stays correct"). */
@@ -66,8 +66,8 @@ export class TcpListeners {
   /** The last change that was queued. Changes run one after the other. */
   private last: Promise<unknown> = Promise.resolve();
 
-  constructor(parts: TcpListenersParts) {
-    this.parts = parts;
+  constructor(deps: TcpListenersDeps) {
+    this.deps = deps;
   }
 
   /** The ports of the nodes, or null if they have none. */
@@ -105,11 +105,11 @@ export class TcpListeners {
 
   /** Listens on a free port, which becomes the setting `port`. Call it before `follow`. */
   async openFreePort(): Promise<void> {
-    const bind = this.parts.settings.text('bind');
+    const bind = this.deps.settings.text('bind');
     const servers = await this.listenOnFreePort(bind);
     const { port } = servers[0].address() as net.AddressInfo;
     this.open[0] = { endpoint: { port, bind }, servers };
-    this.parts.settings.change(() => new Map([['port', port]]));
+    this.deps.settings.change(() => new Map([['port', port]]));
   }
 
   private async listenOnFreePort(bind: string): Promise<net.Server[]> {
@@ -127,7 +127,7 @@ export class TcpListeners {
   }
 
   private async followNow(): Promise<ListenFailure | null> {
-    const { settings } = this.parts;
+    const { settings } = this.deps;
     const before = this.open.map(({ endpoint }) => endpoint);
     const wanted = this.kinds.map(({ setting, bindSetting }) => ({
       port: settings.number(setting),
@@ -173,7 +173,7 @@ export class TcpListeners {
     } catch (error) {
       for (const [i, { servers }] of this.open.entries())
         for (const server of servers.splice(lengths[i])) server.close();
-      this.parts.warn(
+      this.deps.warn(
         `Worker ${node} gets no port of its own, other nodes keep its slots: ${(error as Error).message}`,
       );
       return false;
@@ -202,7 +202,7 @@ export class TcpListeners {
 
   /** Moves the sockets of a kind to `endpoint`. Returns null, or the reason why that failed. */
   private async replace(kind: number, endpoint: Endpoint): Promise<string | null> {
-    const { settings, tls, warn } = this.parts;
+    const { settings, tls, warn } = this.deps;
     const old = this.open[kind];
     const isTls = this.kinds[kind].authSetting(settings) !== null;
     const errorText = isTls && endpoint.port !== 0 ? updateTls(settings, tls) : null;
@@ -248,7 +248,7 @@ export class TcpListeners {
 
   /** Listens on the port of a node, or on the main port itself if `node` is -1. */
   private listen({ port, bind }: Endpoint, kind: PortKind, node: number): Promise<net.Server[]> {
-    const { settings, accept, warn } = this.parts;
+    const { settings, accept, warn } = this.deps;
     const options = {
       bind: bind.split(' ').filter(Boolean),
       port: node < 0 ? port : portOfNode(port, node),

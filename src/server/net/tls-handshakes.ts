@@ -23,7 +23,7 @@ const STARTS_MS = 1;
 /** A client that has not finished its handshake after this time is disconnected. */
 const MAX_SECONDS = 60;
 
-export interface TlsHandshakesParts {
+export interface TlsHandshakesDeps {
   host: Host;
   settings: SettingsStore;
   store: TlsStore;
@@ -38,7 +38,7 @@ export interface TlsSink {
 
 /** Runs the server side of the TLS handshakes of one thread, a few per event loop iteration. */
 export class TlsHandshakes {
-  private readonly parts: TlsHandshakesParts;
+  private readonly deps: TlsHandshakesDeps;
   /** The waiting handshakes. Each function starts one. */
   private readonly queue = new Denque<() => void>();
   /** Sockets whose handshakes have not ended. */
@@ -47,16 +47,16 @@ export class TlsHandshakes {
   private readonly contexts = new Map<string, SecureContext>();
   private contextVersion = 0;
 
-  constructor(parts: TlsHandshakesParts) {
-    this.parts = parts;
-    parts.host.atExit(() => {
+  constructor(deps: TlsHandshakesDeps) {
+    this.deps = deps;
+    deps.host.atExit(() => {
       for (const socket of this.open) socket.destroy();
     });
   }
 
   /** Starts TLS on a new, paused socket, and reports the outcome to `sink`. */
   begin(raw: Socket, sink: TlsSink, authSetting: SettingName = 'tls-auth-clients'): void {
-    const { host, settings, log } = this.parts;
+    const { host, settings, log } = this.deps;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
     const laddr = addressText(raw.localAddress, raw.localPort);
     let isDone = false;
@@ -102,10 +102,10 @@ export class TlsHandshakes {
   /** Starts queued handshakes for STARTS_MS. Node.js makes a handshake's first step in the next tick, so this continues in the one after it. */
   private readonly startSome = (): void => {
     const { queue } = this;
-    const beganMs = this.parts.host.clock.uptimeMs();
+    const beganMs = this.deps.host.clock.uptimeMs();
     const startNext = (): void => {
       if (queue.length === 0) return;
-      if (this.parts.host.clock.uptimeMs() - beganMs > STARTS_MS) return this.parts.host.soon(this.startSome);
+      if (this.deps.host.clock.uptimeMs() - beganMs > STARTS_MS) return this.deps.host.soon(this.startSome);
       queue.shift()!();
       process.nextTick(startNext);
     };
@@ -128,7 +128,7 @@ export class TlsHandshakes {
    * resumed where one is needed, so each mode of tls-auth-clients has sessions of its own.
    */
   private contextFor(mode: string): SecureContext {
-    const { store } = this.parts;
+    const { store } = this.deps;
     const { version } = store;
     if (this.contextVersion !== version) this.contexts.clear();
     this.contextVersion = version;

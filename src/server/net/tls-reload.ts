@@ -10,7 +10,7 @@ import type { Clock } from '../../env/clock.ts';
 import { readTlsMaterial, TLS_MATERIAL, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
-export interface TlsReloadParts {
+export interface TlsReloadDeps {
   settings: SettingsStore;
   store: TlsStore;
   log: Pick<Log, 'line'>;
@@ -19,19 +19,19 @@ export interface TlsReloadParts {
 
 /** Watches the files that the settings `tls-*` name. Files that cannot be used, such as a new certificate with the old key, change nothing. */
 export class TlsReload {
-  private readonly parts: TlsReloadParts;
+  private readonly deps: TlsReloadDeps;
   private checkedMs = Number.NEGATIVE_INFINITY;
   /** The state of the files when they were last used. Checking them is costly, so it is done only after a change. */
   private usedStamp = '';
   private lastError = '';
 
-  constructor(parts: TlsReloadParts) {
-    this.parts = parts;
+  constructor(deps: TlsReloadDeps) {
+    this.deps = deps;
   }
 
   /** Looks at the files if the interval has passed. `nowMs` is the monotonic time. */
   tick(nowMs: number): void {
-    const { settings, log } = this.parts;
+    const { settings, log } = this.deps;
     const intervalMs = settings.number('tls-auto-reload-interval') * 1000;
     if (intervalMs === 0 || !servesTls(settings) || nowMs - this.checkedMs < intervalMs) return;
     this.checkedMs = nowMs;
@@ -50,7 +50,7 @@ export class TlsReload {
 
   /** Throws TlsSettingsError. */
   private reload(): void {
-    const { settings, store, log, clock } = this.parts;
+    const { settings, store, log, clock } = this.deps;
     let epoch: number;
     // A CONFIG SET on another thread may have stored newer material in the meantime, which must not be lost.
     do {

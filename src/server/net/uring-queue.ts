@@ -165,20 +165,20 @@ export class UringQueue {
     const { ring } = this;
     while (ring.takeCompletion()) {
       const operation = ring.tag & OPERATION_MASK;
-      if (operation === OPERATION.send) this.noteSent(this.sockets[ring.tag >> OPERATION_BITS]!, ring.result);
-      else if (operation <= OPERATION.awaitInput) this.noteArrival();
+      if (operation === OPERATION.send) this.recordSent(this.sockets[ring.tag >> OPERATION_BITS]!, ring.result);
+      else if (operation <= OPERATION.awaitInput) this.recordArrival();
       else if (operation !== OPERATION.cancel) this.events.onOwnCompletion(operation);
     }
   }
 
-  private noteSent(socket: UringSocket, result: number): void {
+  private recordSent(socket: UringSocket, result: number): void {
     const from = socket.sendStart + Math.max(result, 0);
     if (from < socket.sendEnd) this.rests.push([socket, Buffer.from(this.output.subarray(from, socket.sendEnd))]);
     socket.sendEnd = 0;
     this.sends--;
   }
 
-  private noteArrival(): void {
+  private recordArrival(): void {
     const { tag, result, hasMore } = this.ring;
     let { buffer } = this.ring;
     if (buffer >= 0 && result <= 0) {

@@ -91,7 +91,7 @@ export class UringSocket extends ClientSocket {
   }
 
   /** Node.js begins to watch a full socket only in its next iteration. */
-  notePendingWrite(): void {
+  recordPendingWrite(): void {
     this.queue.yieldToLoop();
   }
 
@@ -104,7 +104,7 @@ export class UringSocket extends ClientSocket {
 
   /** Handles a completion of the operation that waits for input. A positive result of a receive counts the bytes at buf[start]. */
   onInput(operation: number, result: number, isLast: boolean, buf: Buffer, start: number): void {
-    if (isLast) this.noteLastCompletion();
+    if (isLast) this.recordLastCompletion();
     if (this.kept.length > 0) this.passKept();
     if (this.isDetached) return;
     if (operation === OPERATION.receive && result > 0) {
@@ -121,7 +121,7 @@ export class UringSocket extends ClientSocket {
 
   /** Keeps a completion that cannot be handled now. `bytes` are those that it has brought. */
   keep(result: number, bytes: Buffer | null, isLast: boolean): void {
-    if (isLast) this.noteLastCompletion();
+    if (isLast) this.recordLastCompletion();
     if (bytes !== null) this.kept.push(Buffer.from(bytes));
     else if (result <= 0 && result !== -ECANCELED && result !== -ENOBUFS) this.keptEnd = result;
     this.cancel();
@@ -180,7 +180,7 @@ export class UringSocket extends ClientSocket {
     this.queue.cancel(this.slot, this.reading);
   }
 
-  private noteLastCompletion(): void {
+  private recordLastCompletion(): void {
     this.reading = NONE;
     this.isCancelled = this.hasReceived = false;
     if (this.isDetached) this.queue.remove(this);
@@ -236,7 +236,7 @@ class UringWriter extends SocketWriter {
   /** Works like `write`, without the ring. */
   writeByNode(buf: Buffer, start: number, end: number): boolean {
     const isReusable = super.write(buf, start, end);
-    if (this.pendingBytes > 0) this.owner.notePendingWrite();
+    if (this.pendingBytes > 0) this.owner.recordPendingWrite();
     return isReusable;
   }
 }

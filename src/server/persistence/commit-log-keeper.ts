@@ -20,7 +20,7 @@ const RETRY_MS = 60_000;
 /** The log must not take the last space, without which writes are refused. */
 const MIN_FREE_BYTES = 16 * 2 ** 20;
 
-export interface CommitLogParts {
+export interface CommitLogDeps {
   host: Host;
   settings: SettingsStore;
   log: Log;
@@ -38,16 +38,16 @@ interface LogFile {
 
 /** Creates, closes and removes the file of the commit log. */
 export class CommitLogKeeper {
-  private readonly parts: CommitLogParts;
+  private readonly deps: CommitLogDeps;
   private readonly control: JournalControl;
   private file: LogFile | null = null;
   private quietUntilMs = 0;
 
-  constructor(parts: CommitLogParts) {
-    this.parts = parts;
-    this.control = new JournalControl(parts.memory);
+  constructor(deps: CommitLogDeps) {
+    this.deps = deps;
+    this.control = new JournalControl(deps.memory);
     // Other threads may still run, and the program around an embedded server would get the number for a file of its own.
-    parts.host.atExit(() => {
+    deps.host.atExit(() => {
       if (this.control.dropCommitLog() && this.file?.state !== 'syncing') this.close();
     });
   }
@@ -55,7 +55,7 @@ export class CommitLogKeeper {
   /** Called periodically. */
   tick(): void {
     const { control } = this;
-    const { host, access } = this.parts;
+    const { host, access } = this.deps;
     if (this.file?.state === 'syncing') return;
     if (this.file?.state === 'in use' && !control.hasCommitLog) {
       this.remove();
@@ -67,7 +67,7 @@ export class CommitLogKeeper {
     if (!control.wantsCommitLog || lockDataSet(access.process, WORK.commitLog) !== 0) return;
     try {
       if (this.file?.state === 'ready') this.use(this.file);
-      else this.create(dataSetLocation(this.parts.settings));
+      else this.create(dataSetLocation(this.deps.settings));
     } catch (error) {
       this.giveUp(error);
     } finally {
@@ -92,11 +92,11 @@ export class CommitLogKeeper {
     this.close();
     const fd = createCommitLog(location);
     this.file = { fd, location, state: 'syncing' };
-    this.parts.host.watch(this.sync(this.file).catch((error) => this.giveUp(error)));
+    this.deps.host.watch(this.sync(this.file).catch((error) => this.giveUp(error)));
   }
 
   private async sync(file: LogFile): Promise<void> {
-    const { errno } = await this.parts.snapshots.sync({ fds: [file.fd], directories: [file.location.directory] });
+    const { errno } = await this.deps.snapshots.sync({ fds: [file.fd], directories: [file.location.directory] });
     if (errno !== 0) throw Object.assign(new Error(errnoText(errno)), { syscall: 'fsync' });
     file.state = 'ready';
   }
@@ -111,7 +111,7 @@ export class CommitLogKeeper {
   }
 
   private get journalFd(): number {
-    const words = new JournalWords(this.parts.memory, 0);
+    const words = new JournalWords(this.deps.memory, 0);
     return words.i32[words.fd];
   }
 
@@ -132,7 +132,7 @@ export class CommitLogKeeper {
   }
 
   private warn(reason: string): void {
-    const { host, log } = this.parts;
+    const { host, log } = this.deps;
     this.quietUntilMs = host.clock.uptimeMs() + RETRY_MS;
     log.line('warning', `Without a working commit log, each commit syncs the files of its shards: ${reason}`);
   }

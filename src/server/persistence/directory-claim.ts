@@ -129,7 +129,7 @@ export function answerClaim(claims: Claims, { purpose, parent, name, answer }: C
 }
 
 /** Notes for all threads that the journals have been opened in `directory`. `process` holds the shared PROCESS words. */
-export function noteClaim(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): void {
+export function recordClaim(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): void {
   process[PROCESS.claimedDirectory] = crc32(fileIdentity(directory)) | 1;
 }
 

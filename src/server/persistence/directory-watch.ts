@@ -34,7 +34,7 @@ export function lossOf(path: string, isGone: () => boolean): string | null {
   }
 }
 
-export interface WatchParts {
+export interface WatchDeps {
   host: Host;
   settings: SettingsStore;
   log: Log;
@@ -45,22 +45,22 @@ export interface WatchParts {
 
 /** Turns the loss of the journal into a failed sync, and that of the snapshot's directory into a failed save. It runs on the acceptor. */
 export class DirectoryWatch {
-  private readonly parts: WatchParts;
+  private readonly deps: WatchDeps;
   private readonly claims: Claims;
   private readonly control: JournalControl;
   private readonly journals: JournalWords[];
   /** The last snapshot that the settings have named. */
   private wantedSnapshot = '';
 
-  constructor(parts: WatchParts) {
-    this.parts = parts;
-    this.claims = claimsOf(parts.host);
-    this.control = new JournalControl(parts.memory);
-    this.journals = Array.from({ length: parts.memory.shards }, (_, shard) => new JournalWords(parts.memory, shard));
+  constructor(deps: WatchDeps) {
+    this.deps = deps;
+    this.claims = claimsOf(deps.host);
+    this.control = new JournalControl(deps.memory);
+    this.journals = Array.from({ length: deps.memory.shards }, (_, shard) => new JournalWords(deps.memory, shard));
   }
 
   check(): void {
-    const { access, memory } = this.parts;
+    const { access, memory } = this.deps;
     if (memory.feedsKeeper || (access.stateBits() & STATE.loading) !== 0) return;
     const work = lockDataSet(access.process, WORK.watch);
     // These two close and open the files. Other work runs on this thread, and leaves them open whenever it pauses.
@@ -75,7 +75,7 @@ export class DirectoryWatch {
 
   private checkJournal(): void {
     const { claims, control } = this;
-    const { access, log } = this.parts;
+    const { access, log } = this.deps;
     if (access.process[PROCESS.claimedDirectory] === 0 && (control.state & JOURNAL_STATE.syncFailed) !== 0) return;
     const directory = claims.pathOf('journal');
     const isRemoved = ({ i32, fd }: JournalWords): boolean => i32[fd] >= 0 && fstatSync(i32[fd]).nlink === 0;
@@ -100,7 +100,7 @@ export class DirectoryWatch {
 
   private checkSnapshot(): void {
     const { claims } = this;
-    const { host, settings, snapshots } = this.parts;
+    const { host, settings, snapshots } = this.deps;
     if (settings.text('save') === '' || snapshots.running) return;
     const path = join(settings.path('dir'), settings.path('dbfilename'));
     // The lock follows CONFIG SET. If it cannot be had, the next save tries again and reports that.
@@ -112,6 +112,6 @@ export class DirectoryWatch {
     if (loss === null) return;
     // The next save claims the file again. If it succeeds, nothing is lost.
     claims.release('snapshot');
-    host.watch(snapshots.noteFailure(loss, true));
+    host.watch(snapshots.recordFailure(loss, true));
   }
 }

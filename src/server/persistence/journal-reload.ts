@@ -28,7 +28,7 @@ import type { Snapshots } from './snapshots.ts';
 
 const LOCK_POLL_MS = 2;
 
-export interface ReloadParts extends Loaders {
+export interface ReloadDeps extends Loaders {
   settings: SettingsStore;
   memory: JournalMemory;
   snapshots: Snapshots;
@@ -41,16 +41,16 @@ export interface ReloadParts extends Loaders {
  * Reloads the data. Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a directory of its own and
  * removes it afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
  */
-export async function reloadJournals(parts: ReloadParts): Promise<string | null> {
-  const { access, snapshots } = parts;
+export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
+  const { access, snapshots } = deps;
   for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await pause(LOCK_POLL_MS))
     if (work === WORK.rewrite) await snapshots.stop();
   const setLoading = (on: boolean) => underAllLatchesSoon(access, () => access.setState(STATE.loading, on));
   try {
     await setLoading(true);
     switchMemoryRules(access, '');
-    const errorText = await reloadLocked(parts);
-    switchMemoryRules(access, parts.settings.text('memory-rule'));
+    const errorText = await reloadLocked(deps);
+    switchMemoryRules(access, deps.settings.text('memory-rule'));
     await setLoading(false);
     return errorText;
   } finally {
@@ -58,13 +58,13 @@ export async function reloadJournals(parts: ReloadParts): Promise<string | null>
   }
 }
 
-async function reloadLocked(parts: ReloadParts): Promise<string | null> {
-  const { settings, access, memory, loadsAof } = parts;
+async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
+  const { settings, access, memory, loadsAof } = deps;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
   // The directory of the start may be out of date, because `dir` may have changed since.
   const home = dataSetLocation(settings);
   if (!isOn && !hasNoDirectory(settings)) {
-    const inUse = parts.claims.attempt('journal', home.parent, settings.path('appenddirname'));
+    const inUse = deps.claims.attempt('journal', home.parent, settings.path('appenddirname'));
     if (inUse !== null) return inUse;
   }
   const written = !isOn && loadsAof ? readDataSet(home) : null;
@@ -82,7 +82,7 @@ async function reloadLocked(parts: ReloadParts): Promise<string | null> {
   if (errorText === null) {
     const files = currentFiles(location, memory, written === null);
     await empty(access);
-    await replayShards(files, parts);
+    await replayShards(files, deps);
   }
   if (isTemporary) {
     await turnJournalOffSoon(access, memory);

@@ -35,7 +35,7 @@ import type { Snapshots } from './snapshots.ts';
 
 const RETRY_MS = 1000;
 
-export interface RenewalParts {
+export interface RenewalDeps {
   host: Host;
   settings: SettingsStore;
   access: ShardAccess;
@@ -46,15 +46,15 @@ export interface RenewalParts {
 
 /** Replaces the journal files from memory after a failed sync. It runs on the acceptor. */
 export class JournalRenewal {
-  private readonly parts: RenewalParts;
+  private readonly deps: RenewalDeps;
   private readonly control: JournalControl;
   private running = false;
   /** The last error that was logged. */
   private lastProblem = '';
 
-  constructor(parts: RenewalParts) {
-    this.parts = parts;
-    this.control = new JournalControl(parts.memory);
+  constructor(deps: RenewalDeps) {
+    this.deps = deps;
+    this.control = new JournalControl(deps.memory);
   }
 
   /** Called after a failed sync. Tries once a second until the journals go on, or cannot. */
@@ -62,7 +62,7 @@ export class JournalRenewal {
     if (this.running) return;
     this.running = true;
     this.lastProblem = '';
-    this.parts.host.watch(this.retry());
+    this.deps.host.watch(this.retry());
   }
 
   private readonly retry = async (): Promise<void> => {
@@ -73,14 +73,14 @@ export class JournalRenewal {
     const errorText = await this.attempt();
     if (errorText !== null && errorText !== this.lastProblem) {
       this.lastProblem = errorText;
-      this.parts.log.line('warning', `The journal cannot be written to new files: ${errorText}`);
+      this.deps.log.line('warning', `The journal cannot be written to new files: ${errorText}`);
     }
     // Check again even after success, because another sync may have failed meanwhile.
-    this.parts.host.after(RETRY_MS, () => this.parts.host.watch(this.retry())).unref();
+    this.deps.host.after(RETRY_MS, () => this.deps.host.watch(this.retry())).unref();
   };
 
   private isPossible(): boolean {
-    const { access, settings, memory } = this.parts;
+    const { access, settings, memory } = this.deps;
     if ((this.control.state & JOURNAL_STATE.syncFailed) === 0 || (access.stateBits() & STATE.shuttingDown) !== 0)
       return false;
     const location = dataSetLocation(settings);
@@ -94,9 +94,9 @@ export class JournalRenewal {
 
   /** Returns null if it succeeded, or if other work has the data set. */
   private async attempt(): Promise<string | null> {
-    const { access, snapshots } = this.parts;
+    const { access, snapshots } = this.deps;
     if (snapshots.running || lockDataSet(access.process, WORK.renewal) !== 0) return null;
-    const location = dataSetLocation(this.parts.settings);
+    const location = dataSetLocation(this.deps.settings);
     try {
       return await this.renew(location);
     } catch (error) {
@@ -109,7 +109,7 @@ export class JournalRenewal {
   }
 
   private async renew(location: DataSetLocation): Promise<string | null> {
-    const { access, memory, snapshots } = this.parts;
+    const { access, memory, snapshots } = this.deps;
     const written = await writeBases(location, memory.shards, snapshots, () => {});
     if (typeof written === 'string') return written;
     let failure: unknown = null;
@@ -126,7 +126,7 @@ export class JournalRenewal {
 
   /** Puts the new files into use, and clears the journal's errors. Called under all latches. */
   private switchFiles(location: DataSetLocation, bases: readonly ManifestFile[]): void {
-    const { settings, memory } = this.parts;
+    const { settings, memory } = this.deps;
     const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
     const starts = words.map((one) => one.loadHead());
     const oldFds = words.map(({ i32, fd }) => i32[fd]);

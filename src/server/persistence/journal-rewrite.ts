@@ -51,7 +51,7 @@ import { claimsOf, ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { type Cut, type Snapshots, WORKING_NAME } from './snapshots.ts';
 
-export interface RewriteParts {
+export interface RewriteDeps {
   host: Host;
   settings: SettingsStore;
   access: ShardAccess;
@@ -75,13 +75,13 @@ interface ShardPlan {
 }
 
 /** Rewrites the journals of all shards. Calls `started` after the cut. Returns null, or why it failed. */
-export function rewriteJournals(parts: RewriteParts, started: () => void): Promise<string | null> {
-  return trackRewrite(parts, async () => new Rewrite(parts).run(started));
+export function rewriteJournals(deps: RewriteDeps, started: () => void): Promise<string | null> {
+  return trackRewrite(deps, async () => new Rewrite(deps).run(started));
 }
 
 /** Runs a rewrite and notes its duration and outcome for INFO. Returns null, or why it failed. */
 export async function trackRewrite(
-  { host, saves, log }: Pick<RewriteParts, 'host' | 'saves' | 'log'>,
+  { host, saves, log }: Pick<RewriteDeps, 'host' | 'saves' | 'log'>,
   rewrite: () => Promise<string | null>,
 ): Promise<string | null> {
   const begunMs = host.clock.monotonicMs();
@@ -103,9 +103,9 @@ export async function trackRewrite(
 }
 
 /** Runs BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
-export function writeUnused(parts: RewriteParts, started: () => void): Promise<string | null> {
-  const { host, settings, memory, snapshots } = parts;
-  return trackRewrite(parts, async () => {
+export function writeUnused(deps: RewriteDeps, started: () => void): Promise<string | null> {
+  const { host, settings, memory, snapshots } = deps;
+  return trackRewrite(deps, async () => {
     const location = dataSetLocation(settings);
     const inUse = claimsOf(host).takePath('journal', location.directory);
     if (inUse !== null) return inUse;
@@ -131,13 +131,13 @@ export function baseBytes(location: DataSetLocation, shards: number): number {
 }
 
 class Rewrite {
-  private readonly parts: RewriteParts;
+  private readonly deps: RewriteDeps;
   private readonly location: DataSetLocation;
   private readonly plans: ShardPlan[];
 
-  constructor(parts: RewriteParts) {
-    this.parts = parts;
-    const { settings, access, memory } = parts;
+  constructor(deps: RewriteDeps) {
+    this.deps = deps;
+    const { settings, access, memory } = deps;
     const location = dataSetLocation(settings);
     if (!isClaimed(access.process, location)) throw new DataSetError(ELSEWHERE);
     this.location = location;
@@ -158,7 +158,7 @@ class Rewrite {
   }
 
   async run(started: () => void): Promise<string | null> {
-    const { snapshots } = this.parts;
+    const { snapshots } = this.deps;
     const rotation = await this.rotate();
     if (rotation === null) {
       this.forgetIncrements();
@@ -170,7 +170,7 @@ class Rewrite {
     const result = await snapshots.write(cut, this.saveFiles(), false);
     if (result.errorText !== '') return result.errorText;
     this.finish();
-    this.parts.log.line(
+    this.deps.log.line(
       'notice',
       `Background AOF rewrite finished successfully: ${result.keys} keys, ${result.fileBytes} bytes`,
     );
@@ -192,7 +192,7 @@ class Rewrite {
    * refused from now on.
    */
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
-    const { memory, snapshots } = this.parts;
+    const { memory, snapshots } = this.deps;
     const control = new JournalControl(memory);
     const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.prepare();
@@ -239,7 +239,7 @@ class Rewrite {
   private async syncRotated(control: JournalControl, { heads, oldFds, rotated }: Rotated): Promise<boolean> {
     const newFds = this.plans.map(({ fd }) => fd);
     const fds = [...oldFds, ...newFds].filter((fd) => fd >= 0);
-    const { errno, fd } = await this.parts.snapshots.sync({
+    const { errno, fd } = await this.deps.snapshots.sync({
       fds,
       directories: this.plans.map(({ directory }) => directory),
     });
@@ -254,7 +254,7 @@ class Rewrite {
 
   /** Ends the snapshot without writing it. */
   private async giveUp(cut: Cut): Promise<string> {
-    const { snapshots, saves } = this.parts;
+    const { snapshots, saves } = this.deps;
     saves[SAVE.stop] = 1;
     await snapshots.write(cut, this.saveFiles(), false);
     return CANNOT_WRITE;

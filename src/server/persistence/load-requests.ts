@@ -5,7 +5,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { systemClock } from '../../env/clock.ts';
 import { checkShares, UNSUMMED } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
-import type { ScanOrder } from '../../storage/files/recovery.ts';
+import type { FileScanRequest } from '../../storage/files/recovery.ts';
 import type { ScanResult } from '../../storage/files/scan.ts';
 import { beginShardLoad } from '../../storage/shard/load-progress.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -22,7 +22,7 @@ export interface Loaders {
 
 /** Checks the journal files of all shards, each by one worker. */
 export function scanShards(
-  orders: readonly ScanOrder[],
+  orders: readonly FileScanRequest[],
   supervisor: Supervisor,
   access: ShardAccess,
 ): Promise<ScanResult[]> {

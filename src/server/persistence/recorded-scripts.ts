@@ -13,7 +13,7 @@ import { AtomicBatch } from '../../engine/dispatch/atomic-batch.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { GateFacts } from '../../engine/dispatch/gate.ts';
 import { Scripts } from '../../engine/dispatch/scripts.ts';
-import { CompiledEngine, type EngineParts } from '../../engine/scripting/compiled-engine.ts';
+import { CompiledEngine, type EngineDeps } from '../../engine/scripting/compiled-engine.ts';
 import type { KnownCommand, ScriptHost } from '../../engine/scripting/engine.ts';
 import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
 import type { Args } from '../../resp/args.ts';
@@ -34,11 +34,11 @@ const OPEN_GATE: GateFacts = {
   stopsWritesAfterFailedSave: () => false,
 };
 
-export interface RecordedScriptsParts {
+export interface RecordedScriptsDeps {
   server: ServerContext;
   /** An executor that does not journal, and whose clock is at 0. */
   executor: Executor;
-  engineParts: Omit<EngineParts, 'host'>;
+  engineParts: Omit<EngineDeps, 'host'>;
   timing: ConstructorParameters<typeof Scripts>[0]['timing'];
   /** Returns the Unix time in ms. */
   nowMs: () => number;
@@ -52,7 +52,7 @@ export class RecordedScripts implements ScriptHost {
   private readonly session: Session;
   private readonly nowMs: () => number;
 
-  constructor({ server, executor, engineParts, timing, nowMs }: RecordedScriptsParts) {
+  constructor({ server, executor, engineParts, timing, nowMs }: RecordedScriptsDeps) {
     const runtime = new ScriptRuntime(
       server.scripting.store,
       () => new CompiledEngine({ ...engineParts, hasFixedRandom: true, host: this }),

@@ -53,7 +53,7 @@ const ADVICE_FOR_PANIC = 'With the setting propagation-error-behavior ignore suc
 const ADVICE_FOR_UNKNOWN_COMMANDS =
   'It is a command of a module or of a newer server. Remove such keys on the server that wrote the file, and rewrite it there (BGREWRITEAOF).';
 
-export interface RecordLoadParts {
+export interface RecordLoadDeps {
   commands: CommandTable;
   access: ShardAccess;
   /** An executor that does not journal, and whose clock is at 0. */
@@ -71,7 +71,7 @@ export interface RecordLoadParts {
 }
 
 /** Checks the whole file, then runs its records. Throws DamageError, TruncatedError and system errors. */
-export function* loadRecords(request: RecordsRequest, parts: RecordLoadParts): Generator<void, RecordsLoaded, void> {
+export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Generator<void, RecordsLoaded, void> {
   const { path, from, mayBeTorn, loadTruncated, failureStops } = request;
   const { records, size, wholeTo, damage } = yield* surveyRecords(systemFiles, path, from);
   if (damage !== null) throw damage;
@@ -81,14 +81,14 @@ export function* loadRecords(request: RecordsRequest, parts: RecordLoadParts): G
         `write, and ${mayBeTorn ? 'aof-load-truncated is no' : 'it is not the last file'}. ` +
         `To go on without them: skein check --fix ${path}`,
     );
-  const load = new RecordLoad(path, failureStops, parts);
+  const load = new RecordLoad(path, failureStops, deps);
   const handler = {
     apply: (db: number, args: Args, offset: number): boolean => load.apply(db, args, offset),
     bracket: (opens: boolean, offset: number): void => load.bracket(opens, offset),
-    progress: parts.progress,
+    progress: deps.progress,
   };
   yield* replaySteps(systemFiles, [{ path, from, end: wholeTo }], handler);
-  parts.executor.batch.clear();
+  deps.executor.batch.clear();
   return { records, size, loadedTo: wholeTo, leftOut: [...load.leftOut], failed: load.failed };
 }
 
@@ -98,7 +98,7 @@ class RecordLoad {
   /** Commands that were skipped because they do not concern data. */
   readonly leftOut = new Set<string>();
   private readonly path: string;
-  private readonly parts: RecordLoadParts;
+  private readonly deps: RecordLoadDeps;
   private readonly applier: RecordApplier;
   private readonly failureStops: boolean;
   private readonly reply = new ReplyWriter();
@@ -106,18 +106,18 @@ class RecordLoad {
   private isInside = false;
   private scripts: RecordedScripts | null = null;
 
-  constructor(path: string, failureStops: boolean, parts: RecordLoadParts) {
+  constructor(path: string, failureStops: boolean, deps: RecordLoadDeps) {
     this.path = path;
     this.failureStops = failureStops;
-    this.parts = parts;
-    this.applier = new RecordApplier(parts.executor, FROM_FILE);
+    this.deps = deps;
+    this.applier = new RecordApplier(deps.executor, FROM_FILE);
   }
 
   /** Runs one record. Returns false if a latch is busy, in which case it must be called again. */
   apply(db: number, args: Args, offset: number): boolean {
-    const { commands, executor, access } = this.parts;
+    const { commands, executor, access } = this.deps;
     const { reply } = this;
-    if (this.parts.unknownTypes.skipsRecord(commands.lookup(args) ?? commands.lookupOwn(args), args, db)) return true;
+    if (this.deps.unknownTypes.skipsRecord(commands.lookup(args) ?? commands.lookupOwn(args), args, db)) return true;
     const command = loadableCommand(this.path, offset, args, commands);
     const { databases } = access.spaces[0];
     if (db >= databases) {
@@ -129,12 +129,12 @@ class RecordLoad {
     if (reply.pos > 0 && reply.buf[0] === MINUS)
       this.fail(offset, args.text(0), reply.buf.toString('latin1', 1, reply.pos).trimEnd(), command.isScript);
     reply.rewind(0);
-    this.parts.applied();
+    this.deps.applied();
     return true;
   }
 
   private run(command: Command, args: Args, db: number, offset: number): boolean {
-    const { executor, access, nowMs } = this.parts;
+    const { executor, access, nowMs } = this.deps;
     const { reply } = this;
     executor.clockMs = 0;
     if (command.isScript) return this.ownScripts().run(command, args, db, reply);
@@ -153,7 +153,7 @@ class RecordLoad {
   }
 
   private ownScripts(): RecordedScripts {
-    return (this.scripts ??= this.parts.makeScripts(this.parts.executor));
+    return (this.scripts ??= this.deps.makeScripts(this.deps.executor));
   }
 
   /** Handles MULTI (if `opens`) or EXEC. No atomicity is needed, because no client is served. */
@@ -175,7 +175,7 @@ class RecordLoad {
     const { path } = this;
     // The error of a script can be any text.
     const hidden = isScript ? REDACTED : withoutArguments(error);
-    const text = `${name}: ${this.parts.executor.hidesUserData() ? hidden : error}`;
+    const text = `${name}: ${this.deps.executor.hidesUserData() ? hidden : error}`;
     if (error.startsWith('OOM ')) throw new FileTooLargeError(path, offset);
     if (OWN_ERRORS.test(error)) throw new UnknownDataError(path, offset, text, ADVICE_FOR_OWN_ERRORS);
     if (!isScript && ERRORS_OF_OLDER_SERVERS.test(error))
@@ -183,7 +183,7 @@ class RecordLoad {
     if (!isScript && ERRORS_OF_SETTINGS.test(error))
       throw new UnknownDataError(path, offset, text, ADVICE_FOR_SETTINGS);
     if (this.failureStops) throw new UnknownDataError(path, offset, text, ADVICE_FOR_PANIC);
-    if (this.failed++ < FAILURES_NAMED) this.parts.warn(`${path}: the record at byte ${offset} failed: ${text}`);
+    if (this.failed++ < FAILURES_NAMED) this.deps.warn(`${path}: the record at byte ${offset} failed: ${text}`);
   }
 }
 

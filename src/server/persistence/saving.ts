@@ -23,7 +23,7 @@ const FIRST_REWRITE_DELAY_MS = 60_000;
 const MAX_REWRITE_DELAY_MS = 3_600_000;
 const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
 
-export interface SavingParts {
+export interface SavingDeps {
   host: Host;
   settings: SettingsStore;
   log: Log;
@@ -38,23 +38,23 @@ export interface SavingParts {
 
 /** Starts snapshots and journal rewrites on the acceptor, one at a time, for commands and from its periodic `tick`. */
 export class Saving {
-  private readonly parts: SavingParts;
+  private readonly deps: SavingDeps;
   /** True if BGSAVE SCHEDULE has asked for a snapshot after the current one. */
   private scheduled = false;
   private rewriteDelayMs = 0;
   private noRewriteBeforeMs = 0;
 
-  constructor(parts: SavingParts) {
-    this.parts = parts;
+  constructor(deps: SavingDeps) {
+    this.deps = deps;
   }
 
   /** Runs SAVE, BGSAVE or BGREWRITEAOF. Answers SAVE at the end, and the others once they have begun. */
   async save(how: SaveHow, answer: (reply: string) => void): Promise<void> {
-    const { access, snapshots } = this.parts;
+    const { access, snapshots } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
     // The shutdown takes the last snapshot itself.
     if ((access.stateBits() & STATE.shuttingDown) !== 0) return answer('-ERR The server is shutting down\r\n');
-    if (hasNoDirectory(this.parts.settings)) return answer(`-ERR ${NEEDS_DIRECTORY}\r\n`);
+    if (hasNoDirectory(this.deps.settings)) return answer(`-ERR ${NEEDS_DIRECTORY}\r\n`);
     if (how === 'rewrite') return this.rewrite(answer);
     if (how === 'cancel') return answer(this.cancel());
     if (snapshots.running) {
@@ -78,7 +78,7 @@ export class Saving {
 
   /** Runs BGSAVE CANCEL, and returns its reply. As in Valkey, a scheduled save is cancelled only if none is running. */
   private cancel(): string {
-    if (this.parts.snapshots.cancelBackgroundSave()) return '+Background saving cancelled\r\n';
+    if (this.deps.snapshots.cancelBackgroundSave()) return '+Background saving cancelled\r\n';
     if (!this.scheduled) return '-ERR Background saving is currently not in progress or scheduled\r\n';
     this.scheduled = false;
     return '+Scheduled background saving cancelled\r\n';
@@ -86,8 +86,8 @@ export class Saving {
 
   /** Rewrites the journal, or schedules that if other work is under way. `answer` is null if no client asked. */
   private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
-    const { saves, snapshots, access } = this.parts;
-    const keeper = this.parts.dataKeeper();
+    const { saves, snapshots, access } = this.deps;
+    const keeper = this.deps.dataKeeper();
     if (saves[SAVE.rewriteBegunMs] !== 0)
       return answer?.('-ERR Background append only file rewriting already in progress\r\n');
     if (snapshots.running || (keeper === undefined && lockDataSet(access.process, WORK.rewrite) !== 0)) {
@@ -96,7 +96,7 @@ export class Saving {
     }
     saves[SAVE.rewriteScheduled] = 0;
     if (keeper !== undefined) {
-      await trackRewrite(this.parts, () => {
+      await trackRewrite(this.deps, () => {
         answer?.(REWRITE_STARTED);
         return keeper.compact();
       });
@@ -110,7 +110,7 @@ export class Saving {
   }
 
   private async rewriteLocked(answer: ((reply: string) => void) | null): Promise<void> {
-    const { host, saves, snapshots, log, journal: memory, settings, access } = this.parts;
+    const { host, saves, snapshots, log, journal: memory, settings, access } = this.deps;
     const location = dataSetLocation(settings);
     let begun = false;
     const write = this.isJournalOn() ? rewriteJournals : writeUnused;
@@ -124,16 +124,16 @@ export class Saving {
       errorText === null
         ? 0
         : Math.min(Math.max(this.rewriteDelayMs * 2, FIRST_REWRITE_DELAY_MS), MAX_REWRITE_DELAY_MS);
-    this.noRewriteBeforeMs = this.parts.host.clock.uptimeMs() + this.rewriteDelayMs;
+    this.noRewriteBeforeMs = this.deps.host.clock.uptimeMs() + this.rewriteDelayMs;
   }
 
   private isJournalOn(): boolean {
-    return new JournalControl(this.parts.journal).policy(0) !== POLICY.none;
+    return new JournalControl(this.deps.journal).policy(0) !== POLICY.none;
   }
 
   /** Returns true if the journal has reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size. */
   private isRewriteDue(): boolean {
-    const { host, settings, saves, journal } = this.parts;
+    const { host, settings, saves, journal } = this.deps;
     const percentage = settings.number('auto-aof-rewrite-percentage');
     if (journal.feedsKeeper) return false;
     if (percentage === 0 || !this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return false;
@@ -146,7 +146,7 @@ export class Saving {
 
   /** Starts a snapshot or rewrite that is scheduled or due. Called ten times a second. */
   tick(): void {
-    const { host, access, snapshots, saves } = this.parts;
+    const { host, access, snapshots, saves } = this.deps;
     snapshots.readDelay();
     if ((access.stateBits() & (LOADING_BITS | STATE.shuttingDown)) !== 0 || snapshots.running) return;
     if (this.scheduled) {
@@ -157,13 +157,13 @@ export class Saving {
     } else {
       this.checkSavePoints();
       // The thread takes memory, which a cache that never saves should not pay for. Its first replica meets a cold thread.
-      if (this.isJournalOn() || this.parts.settings.text('save') !== '') snapshots.warmUp();
+      if (this.isJournalOn() || this.deps.settings.text('save') !== '') snapshots.warmUp();
     }
   }
 
   /** Starts a snapshot if a save point is due. */
   private checkSavePoints(): void {
-    const { host, settings, snapshots, log } = this.parts;
+    const { host, settings, snapshots, log } = this.deps;
     const nowMs = host.clock.monotonicMs();
     const changes = snapshots.unsavedChanges();
     if (changes === 0 || nowMs - snapshots.lastFailureMs < SAVE_RETRY_MS) return;

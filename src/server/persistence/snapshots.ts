@@ -54,7 +54,7 @@ export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem = Stri
   return `temp-${stem}${name === 'dump.rdb' ? '' : `-${crc32(name).toString(16)}`}.rdb`;
 }
 
-export interface SnapshotParts {
+export interface SnapshotDeps {
   host: Host;
   settings: SettingsStore;
   log: Log;
@@ -104,7 +104,7 @@ export interface Cut {
 export class Snapshots {
   /** The monotonic time of the last failed save. */
   lastFailureMs = Number.NEGATIVE_INFINITY;
-  private readonly parts: SnapshotParts;
+  private readonly deps: SnapshotDeps;
   private readonly background: BackgroundThread;
   /** The monotonic time at which the last successful save began, or that of the start before the first save. */
   lastSaveMs: number;
@@ -113,10 +113,10 @@ export class Snapshots {
   /** True while `save` writes a snapshot that no client waits for. */
   private savesInBackground = false;
 
-  constructor(parts: SnapshotParts) {
-    this.parts = parts;
-    this.background = new BackgroundThread(parts.host, parts.log);
-    this.nowMs = parts.host.clock.monotonicMs;
+  constructor(deps: SnapshotDeps) {
+    this.deps = deps;
+    this.background = new BackgroundThread(deps.host, deps.log);
+    this.nowMs = deps.host.clock.monotonicMs;
     this.lastSaveMs = this.nowMs();
   }
 
@@ -127,7 +127,7 @@ export class Snapshots {
 
   /** Returns the number of changes since the last save. */
   unsavedChanges(): number {
-    return this.parts.changes() - this.parts.saves[SAVE.changesThen];
+    return this.deps.changes() - this.deps.saves[SAVE.changesThen];
   }
 
   /**
@@ -135,37 +135,37 @@ export class Snapshots {
    * no client waits for the outcome, so writes are refused after a failure (stop-writes-on-bgsave-error).
    */
   async save(started: () => void, inBackground = true): Promise<string | null> {
-    const { settings, access, log, saves } = this.parts;
-    if (this.parts.isDiskFull()) return this.noteFailure('the disk is full', inBackground);
+    const { settings, access, log, saves } = this.deps;
+    if (this.deps.isDiskFull()) return this.recordFailure('the disk is full', inBackground);
     const [directory, name] = [settings.path('dir'), settings.path('dbfilename')];
     try {
-      const inUse = claimsOf(this.parts.host).take('snapshot', directory, name);
-      if (inUse !== null) return this.noteFailure(inUse, inBackground);
+      const inUse = claimsOf(this.deps.host).take('snapshot', directory, name);
+      if (inUse !== null) return this.recordFailure(inUse, inBackground);
     } catch (error) {
       if (!isSystemError(error)) throw error;
       // As in Redis, a BGSAVE into a directory that takes no files begins, and then fails.
       started();
-      return this.noteFailure(error.message, inBackground);
+      return this.recordFailure(error.message, inBackground);
     }
     const begunMs = this.nowMs();
-    const begunUnixMs = this.parts.host.clock.wallMs();
+    const begunUnixMs = this.deps.host.clock.wallMs();
     saves[SAVE.begunMs] = begunMs;
     let cut: Cut | null;
     try {
-      cut = await this.cut(() => !this.parts.isBehind());
+      cut = await this.cut(() => !this.deps.isBehind());
     } catch (error) {
       if (!isSystemError(error)) throw error;
       saves[SAVE.begunMs] = 0;
-      return this.noteFailure(error.message, inBackground);
+      return this.recordFailure(error.message, inBackground);
     }
     if (cut === null) {
       saves[SAVE.begunMs] = 0;
-      return this.noteFailure('this member has not caught up with its group', false);
+      return this.recordFailure('this member has not caught up with its group', false);
     }
     this.savesInBackground = inBackground;
     started();
     const shards = access.spaces.map((_, shard) => shard);
-    const file = { shards, directory, workingName: temporaryName(this.parts.settings), finalName: name };
+    const file = { shards, directory, workingName: temporaryName(this.deps.settings), finalName: name };
     const result = await this.write(cut, [file], true);
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
@@ -173,8 +173,8 @@ export class Snapshots {
       log.line('notice', 'The snapshot was stopped');
       return STOPPED;
     }
-    if (result.errorText !== '') return this.noteFailure(result.errorText, inBackground);
-    await this.noteOutcome(false);
+    if (result.errorText !== '') return this.recordFailure(result.errorText, inBackground);
+    await this.recordOutcome(false);
     saves[SAVE.lastSaveMs] = begunUnixMs;
     this.lastSaveMs = begunMs;
     saves[SAVE.changesThen] = cut.changes;
@@ -188,18 +188,18 @@ export class Snapshots {
   }
 
   /** Logs why a save has failed, and returns that. `inBackground` is that of `save`. */
-  async noteFailure(errorText: string, inBackground: boolean): Promise<string> {
-    if (inBackground) await this.noteOutcome(true);
+  async recordFailure(errorText: string, inBackground: boolean): Promise<string> {
+    if (inBackground) await this.recordOutcome(true);
     this.lastFailureMs = this.nowMs();
-    this.parts.log.line('warning', `Error saving DB on disk: ${errorText}`);
+    this.deps.log.line('warning', `Error saving DB on disk: ${errorText}`);
     return errorText;
   }
 
   /** Sets the outcome for INFO and for the gate (rule "decide under the latch"). */
-  private async noteOutcome(failed: boolean): Promise<void> {
-    const { saves, access } = this.parts;
+  private async recordOutcome(failed: boolean): Promise<void> {
+    const { saves, access } = this.deps;
     saves[SAVE.failed] = failed ? 1 : 0;
-    if (this.parts.hasDataKeeper()) return;
+    if (this.deps.hasDataKeeper()) return;
     if (((access.stateBits() & STATE.saveFailed) !== 0) === failed) return;
     await underAllLatchesSoon(access, () => access.setState(STATE.saveFailed, failed));
   }
@@ -212,8 +212,8 @@ export class Snapshots {
   async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
     if (this.busy) throw new Error('snapshot: another one is under way');
     this.busy = true;
-    this.parts.saves[SAVE.stop] = 0;
-    const { access, shared, changes, libraries } = this.parts;
+    this.deps.saves[SAVE.stop] = 0;
+    const { access, shared, changes, libraries } = this.deps;
     if (access.liveBytes() >= LARGE_BYTES) await this.prefaultStores();
     const cut: Cut = { roots: [], expiries: [], changes: 0, rules: '', keys: 0, libraries: [], streamPosition: null };
     const first = hidden === null ? 0 : shared.databases;
@@ -238,20 +238,20 @@ export class Snapshots {
       cut.changes = changes();
       cut.rules = rulesText(access.process, DURABILITY_RULES);
       cut.libraries = hidden?.libraries ?? libraries();
-      cut.streamPosition = this.parts.streamPosition();
+      cut.streamPosition = this.deps.streamPosition();
     });
     if (!agreed) {
       access.snapshotMemory.setBound(0);
       this.busy = false;
     }
-    this.parts.saves[SAVE.keysTotal] = cut.keys;
-    this.parts.saves.fill(0, SAVE.keysDone);
+    this.deps.saves[SAVE.keysTotal] = cut.keys;
+    this.deps.saves.fill(0, SAVE.keysDone);
     return agreed ? cut : null;
   }
 
   /** Prefaults memory for old bytes, so that commands do not wait for the system's page faults. */
   private async prefaultStores(): Promise<void> {
-    for (const pool of this.parts.access.pools) {
+    for (const pool of this.deps.access.pools) {
       const keeper = new PoolKeeper(pool, () => null);
       for (keeper.prepare(PREFAULTED_BYTES); keeper.hasWork; await nextIteration()) keeper.step();
     }
@@ -259,7 +259,7 @@ export class Snapshots {
 
   /** Returns how many old bytes the snapshot may keep. */
   private memoryBound(): number {
-    const { settings, access } = this.parts;
+    const { settings, access } = this.deps;
     const freeBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().freeBytes, 0);
     // Old bytes cannot be refused, so they must leave pages for the logs.
     return Math.min(snapshotMemoryBound(settings, access.liveBytes()), freeBytes / 4);
@@ -267,7 +267,7 @@ export class Snapshots {
 
   /** Returns how to save the use of keys, or null. As in Redis, files have it only if the policy needs it. */
   private savedUsage(): SavedUsage | null {
-    const { settings } = this.parts;
+    const { settings } = this.deps;
     if (!needsUsage(settings)) return null;
     const usage = new KeyUsage();
     readKeyUsage(settings, usage);
@@ -287,7 +287,7 @@ export class Snapshots {
     isWhole: boolean,
     dialect: DialectName = 'skein',
   ): Promise<SaveResult> {
-    const { settings, shared, access, thread, aux, saves } = this.parts;
+    const { settings, shared, access, thread, aux, saves } = this.deps;
     this.readDelay();
     const common = {
       shared,
@@ -319,7 +319,7 @@ export class Snapshots {
    * they use no more cores and no more memory than the setting `workers` allows.
    */
   private helpersFor(files: number): number {
-    const { settings, shared, access, thread, isMemoryShort } = this.parts;
+    const { settings, shared, access, thread, isMemoryShort } = this.deps;
     if (isMemoryShort()) return 0;
     const unusedWorkers = Math.max(workerRange(settings, shared.maxWorkers).max - access.owners.inService, 0);
     const useful = Math.min(files - 1, MAX_WRITERS - 1, Math.floor(access.liveBytes() / BYTES_PER_HELPER));
@@ -328,7 +328,7 @@ export class Snapshots {
 
   /** Syncs files and directories on another thread. Throws an error with `syscall` if none can start. */
   sync(task: SyncTask): Promise<SyncResult> {
-    return this.background.sync(task, !this.parts.isMemoryShort());
+    return this.background.sync(task, !this.deps.isMemoryShort());
   }
 
   /** Starts the background thread, so that the next `cut` need not wait for it. A failure is left for `cut` to report. */
@@ -338,27 +338,27 @@ export class Snapshots {
 
   /** Warms the background thread up once there is much data. Called periodically. */
   warmUp(): void {
-    const { access, log } = this.parts;
+    const { access, log } = this.deps;
     if (access.liveBytes() < LARGE_BYTES) return;
     this.background.warmUp().catch((error: Error) => log.line('warning', error.message));
   }
 
   /** Tells a save in the background to stop. Returns false if there is none. Other snapshots go on, because something waits for them. */
   cancelBackgroundSave(): boolean {
-    if (this.savesInBackground) this.parts.saves[SAVE.stop] = 1;
+    if (this.savesInBackground) this.deps.saves[SAVE.stop] = 1;
     return this.savesInBackground;
   }
 
   /** Stops the snapshot under way, if any, and waits for its end. */
   async stop(): Promise<void> {
     while (this.busy) {
-      this.parts.saves[SAVE.stop] = 1;
+      this.deps.saves[SAVE.stop] = 1;
       await pause(STOP_POLL_MS);
     }
   }
 
   /** Copies the setting rdb-key-save-delay to where the background thread reads it. */
   readDelay(): void {
-    this.parts.saves[SAVE.keyDelayMicros] = this.parts.settings.number('rdb-key-save-delay');
+    this.deps.saves[SAVE.keyDelayMicros] = this.deps.settings.number('rdb-key-save-delay');
   }
 }

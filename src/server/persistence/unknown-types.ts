@@ -29,7 +29,7 @@ export class UnknownTypes {
   }
 
   /** Logs a key that the load of an RDB file has left out. */
-  readonly noteKey = ({ db, key, type }: SkippedKey): void => this.log(db, key, `the unknown type ${type}`);
+  readonly markKey = ({ db, key, type }: SkippedKey): void => this.log(db, key, `the unknown type ${type}`);
 
   /** Returns true if the record must be left out. `command` is null if it is not known. */
   skipsRecord(command: Command | null, args: Args, db: number): boolean {

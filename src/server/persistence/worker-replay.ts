@@ -17,14 +17,14 @@ import type { SumShare } from '../../storage/files/rdb-input.ts';
 import {
   FileTooLargeError,
   type LoadSteps,
-  type RdbLoadParts,
+  type RdbLoadDeps,
   rdbLoadSteps,
   WAITS,
 } from '../../storage/files/rdb-load.ts';
-import { type ScanOrder, TruncatedError } from '../../storage/files/recovery.ts';
+import { type FileScanRequest, TruncatedError } from '../../storage/files/recovery.ts';
 import { type ReplayHandler, replaySteps } from '../../storage/files/replay.ts';
 import { scanSteps } from '../../storage/files/scan.ts';
-import { noteLoaded } from '../../storage/shard/load-progress.ts';
+import { recordLoaded } from '../../storage/shard/load-progress.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { ShardHeader } from '../../storage/shard/shared-memory.ts';
@@ -38,7 +38,7 @@ import type { UnknownTypes } from './unknown-types.ts';
 
 const SLICE_MS = 5;
 
-export interface WorkerLoadParts {
+export interface WorkerLoadDeps {
   host: Host;
   commands: CommandTable;
   access: ShardAccess;
@@ -61,19 +61,19 @@ export type LoadJob = LoadSteps<FromWorker>;
 
 /** Runs the load jobs of one worker in order, a slice at a time, and sends each result to the acceptor. */
 export class WorkerLoader {
-  private readonly parts: WorkerLoadParts;
+  private readonly deps: WorkerLoadDeps;
   private readonly jobs = new Denque<LoadJob>();
   private readonly delay: LoadDelay;
   /** True while the first job waits for bytes. */
   private isWaiting = false;
 
-  constructor(parts: WorkerLoadParts) {
-    this.parts = parts;
-    this.delay = new LoadDelay(parts.delayMicros);
+  constructor(deps: WorkerLoadDeps) {
+    this.deps = deps;
+    this.delay = new LoadDelay(deps.delayMicros);
   }
 
   /** Checks the files of a shard, then sends `scanned` or `load-failed`. */
-  scan(order: ScanOrder): void {
+  scan(order: FileScanRequest): void {
     this.begin(this.scanJob(order));
   }
 
@@ -84,7 +84,7 @@ export class WorkerLoader {
 
   /** Loads the worker's shards from an RDB file, then sends `rdb-loaded` or `load-failed`. */
   loadRdb(path: string, keepsExpired: boolean, share: LoadShare, sumShare: SumShare, shards: ShardRange): void {
-    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.parts.host.clock.wallMs(), share, sumShare, shards));
+    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.deps.host.clock.wallMs(), share, sumShare, shards));
   }
 
   /** Loads all shards from the records of a Redis server, then sends `records-loaded` or `load-failed`. */
@@ -96,61 +96,61 @@ export class WorkerLoader {
   wake(): void {
     if (!this.isWaiting) return;
     this.isWaiting = false;
-    this.parts.host.soon(this.slice);
+    this.deps.host.soon(this.slice);
   }
 
   /** Runs a job after those that have begun, and sends its result to the acceptor. */
   begin(job: LoadJob): void {
     this.jobs.push(job);
-    if (this.jobs.length === 1) this.parts.host.soon(this.slice);
+    if (this.jobs.length === 1) this.deps.host.soon(this.slice);
   }
 
   private readonly slice = (): void => {
-    const nowMs = this.parts.host.clock.uptimeMs();
+    const nowMs = this.deps.host.clock.uptimeMs();
     this.delay.beginSlice(nowMs);
     try {
-      while (this.jobs.length > 0 && !this.delay.isDue && this.parts.host.clock.uptimeMs() < nowMs + SLICE_MS) {
+      while (this.jobs.length > 0 && !this.delay.isDue && this.deps.host.clock.uptimeMs() < nowMs + SLICE_MS) {
         const step = this.jobs.peekFront()!.next();
         this.isWaiting = step.value === WAITS;
         if (this.isWaiting) return;
         if (!step.done) continue;
         this.jobs.shift();
-        this.parts.send(step.value);
+        this.deps.send(step.value);
       }
     } catch (error) {
-      if (!isDataError(error)) this.parts.fail(error);
-      this.parts.send({ kind: 'load-failed', message: error.message });
+      if (!isDataError(error)) this.deps.fail(error);
+      this.deps.send({ kind: 'load-failed', message: error.message });
       // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message arrives before its end.
-      if (error.cause instanceof HalfAppliedError) this.parts.host.exit(1, error.message);
+      if (error.cause instanceof HalfAppliedError) this.deps.host.exit(1, error.message);
       return;
     }
     if (this.jobs.length === 0) return;
-    if (this.delay.isDue) this.parts.host.after(this.delay.beginWait(this.parts.host.clock.uptimeMs()), this.slice);
-    else this.parts.host.soon(this.slice);
+    if (this.delay.isDue) this.deps.host.after(this.delay.beginWait(this.deps.host.clock.uptimeMs()), this.slice);
+    else this.deps.host.soon(this.slice);
   };
 
-  private *scanJob({ shard, shards, files }: ScanOrder): LoadJob {
+  private *scanJob({ shard, shards, files }: FileScanRequest): LoadJob {
     return { kind: 'scanned', result: yield* scanSteps(systemFiles, files, shard, shards) };
   }
 
   private *recordsJob(request: RecordsRequest): LoadJob {
-    const { commands, access, makeExecutor, makeScripts, send } = this.parts;
+    const { commands, access, makeExecutor, makeScripts, send } = this.deps;
     const executor = makeExecutor();
-    const progress = (bytes: number): void => noteLoaded(access.headers[0], bytes);
+    const progress = (bytes: number): void => recordLoaded(access.headers[0], bytes);
     const applied = (): void => this.delay.loaded(1);
     const warn = (text: string): void => send({ kind: 'log', level: 'warning', text });
-    const parts = {
+    const deps = {
       commands,
       access,
       executor,
       makeScripts,
-      nowMs: this.parts.host.clock.wallMs,
+      nowMs: this.deps.host.clock.wallMs,
       applied,
       progress,
       warn,
-      unknownTypes: this.parts.unknownTypes,
+      unknownTypes: this.deps.unknownTypes,
     };
-    const loaded = yield* loadRecords(request, parts);
+    const loaded = yield* loadRecords(request, deps);
     yield* this.waitForDelay();
     return { kind: 'records-loaded', loaded };
   }
@@ -164,7 +164,7 @@ export class WorkerLoader {
   ): LoadJob {
     const isOwn = shardsOf(share);
     const owns = (shard: number): boolean => shard >= first && shard < end && isOwn(shard);
-    const header = this.parts.access.headers[share.part];
+    const header = this.deps.access.headers[share.part];
     const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(owns, nowMs, header), sumShare });
     yield* this.waitForDelay();
     return { kind: 'rdb-loaded', loaded };
@@ -176,13 +176,13 @@ export class WorkerLoader {
   }
 
   /** Returns what loads RDB data into the shards that `owns` accepts. `header` shows the progress. */
-  rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadParts {
-    const { spaces, latches, shardOfSlot } = this.parts.access;
-    const clockMs = this.parts.host.clock.monotonicMs();
+  rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadDeps {
+    const { spaces, latches, shardOfSlot } = this.deps.access;
+    const clockMs = this.deps.host.clock.monotonicMs();
     const { hasher } = spaces[0];
-    const { library, unknownTypes } = this.parts;
+    const { library, unknownTypes } = this.deps;
     const progress = (bytes: number, entries: number): void => {
-      noteLoaded(header, bytes);
+      recordLoaded(header, bytes);
       this.delay.loaded(entries);
     };
     return {
@@ -196,16 +196,16 @@ export class WorkerLoader {
       clockMs,
       progress,
       library,
-      ...(unknownTypes.areSkipped && { skipKey: unknownTypes.noteKey }),
+      ...(unknownTypes.areSkipped && { skipKey: unknownTypes.markKey }),
     };
   }
 
   private *replayJob({ shard, files }: ReplayRequest): LoadJob {
-    const executor = this.parts.makeExecutor();
-    const records = new JournalRecords(executor, this.parts.access, shard);
-    const header = this.parts.access.headers[shard];
+    const executor = this.deps.makeExecutor();
+    const records = new JournalRecords(executor, this.deps.access, shard);
+    const header = this.deps.access.headers[shard];
     let commands = 0;
-    const progress = (bytes: number): void => noteLoaded(header, bytes);
+    const progress = (bytes: number): void => recordLoaded(header, bytes);
     const handlerFor = (path: string): ReplayHandler => ({
       apply: (db, args, offset) => {
         if (!records.apply(db, args, path, offset)) return false;

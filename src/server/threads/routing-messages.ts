@@ -26,7 +26,7 @@ export interface LoadReport {
   readonly movable: readonly ConnectionLoad[];
 }
 
-export interface MoveOrder {
+export interface MoveRequest {
   readonly id: number;
   readonly to: number;
 }
@@ -50,7 +50,7 @@ export interface PackedSession {
 }
 
 export type RoutingToWorker =
-  | { kind: 'move-clients'; orders: readonly MoveOrder[] }
+  | { kind: 'move-clients'; orders: readonly MoveRequest[] }
   | { kind: 'move-all-clients'; to: number }
   | { kind: 'client-arrives'; client: MovingClient };
 

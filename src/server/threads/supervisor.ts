@@ -7,7 +7,7 @@ import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-
 type Kind = FromWorker['kind'];
 type Of<K extends Kind> = Extract<FromWorker, { kind: K }>;
 
-export interface SupervisorParts {
+export interface SupervisorDeps {
   /** Called for each message that `next` does not wait for. */
   onMessage: (message: FromWorker) => void;
   /** Called if a thread has died unexpectedly. Must end the process. */
@@ -63,12 +63,12 @@ export function startWorkerThread(worker: number): Worker {
 export class Supervisor {
   /** The workers that are ready and have not retired, by number. */
   private readonly workers = new Map<number, RunningWorker>();
-  private readonly parts: SupervisorParts;
+  private readonly deps: SupervisorDeps;
   private readonly expected = new Set<Expected>();
   private journalMayEnd = false;
 
-  constructor(parts: SupervisorParts) {
-    this.parts = parts;
+  constructor(deps: SupervisorDeps) {
+    this.deps = deps;
   }
 
   /** Sends a worker its memory, and returns when it is ready. Rejects if the thread fails before: it has not used the data then. */
@@ -104,9 +104,9 @@ export class Supervisor {
 
   /** Reports the death of a thread at any time, even during a shutdown. */
   watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
-    worker.on('error', (error: unknown) => this.parts.onDeath(`${name} failed: ${stackOf(error)}`));
+    worker.on('error', (error: unknown) => this.deps.onDeath(`${name} failed: ${stackOf(error)}`));
     worker.on('exit', (code) => {
-      if (code !== 0 || !mayEnd()) this.parts.onDeath(`${name} ended with code ${code}`);
+      if (code !== 0 || !mayEnd()) this.deps.onDeath(`${name} ended with code ${code}`);
     });
   }
 
@@ -120,7 +120,7 @@ export class Supervisor {
    */
   send(worker: number, message: ToWorker, handles?: object[]): void {
     const link = this.workers.get(worker)?.link;
-    if ('socket' in message) this.parts.sendSocket(link!, worker, message);
+    if ('socket' in message) this.deps.sendSocket(link!, worker, message);
     else link?.postMessage(message, handles as ArrayBuffer[] | undefined);
   }
 
@@ -162,7 +162,7 @@ export class Supervisor {
 
   private dispatch(message: FromWorker, worker: number): void {
     const waiter = [...this.expected].find((one) => one.worker === worker && one.matches(message));
-    if (waiter === undefined) return this.parts.onMessage(message);
+    if (waiter === undefined) return this.deps.onMessage(message);
     this.expected.delete(waiter);
     waiter.resolve(message);
     // Forget it at once, because the event `exit` may come before any promise continues.

@@ -20,7 +20,7 @@ import type { SlowLogMemory } from '../../engine/stats/slow-log.ts';
 import type { ReplicationMemory } from '../../storage/backlog/replication-memory.ts';
 import type { SumShare } from '../../storage/files/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
-import type { ScanOrder } from '../../storage/files/recovery.ts';
+import type { FileScanRequest } from '../../storage/files/recovery.ts';
 import type { ScanResult } from '../../storage/files/scan.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
@@ -112,7 +112,7 @@ export type CoreToWorker =
   /** Take over a new connection. See Session for `nodePort`. */
   | { kind: 'client'; socket: Socket; port: PortKind; nodePort: number }
   | { kind: 'listen-unix'; path: string; mode: number; group: string }
-  | { kind: 'scan'; order: ScanOrder }
+  | { kind: 'scan'; order: FileScanRequest }
   | ({ kind: 'replay' } & ReplayRequest)
   /** Load a share of the shards from an RDB file. */
   | { kind: 'load-rdb'; path: string; keepsExpired: boolean; share: LoadShare; sumShare: SumShare; shards: ShardRange }

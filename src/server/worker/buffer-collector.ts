@@ -9,7 +9,7 @@ const MIN_GARBAGE_BYTES = 32 * 2 ** 20;
 /** A thread whose buffers change by less than this between two ticks has stopped allocating them. */
 const QUIET_BYTES = 2 ** 20;
 
-export interface BufferCollectorParts {
+export interface BufferCollectorDeps {
   readonly host: Pick<Host, 'bufferBytes' | 'collectBuffers' | 'soon'>;
   /** Returns the bytes that connections are known to need. */
   clientBytes(): number;
@@ -19,7 +19,7 @@ export interface BufferCollectorParts {
 
 /** Decides when one worker collects its garbage. */
 export class BufferCollector {
-  private readonly parts: BufferCollectorParts;
+  private readonly deps: BufferCollectorDeps;
   /** The least that the thread has had. It needs that much for itself. */
   private ownBytes: number;
   private lastBytes = 0;
@@ -27,14 +27,14 @@ export class BufferCollector {
   private pauseTicks = 1;
   private ticksLeft = 0;
 
-  constructor(parts: BufferCollectorParts) {
-    this.parts = parts;
-    this.ownBytes = parts.host.bufferBytes();
+  constructor(deps: BufferCollectorDeps) {
+    this.deps = deps;
+    this.ownBytes = deps.host.bufferBytes();
   }
 
   /** Called every second, while no command runs. */
   tick(): void {
-    const { host, dropReferences } = this.parts;
+    const { host, dropReferences } = this.deps;
     dropReferences();
     const bytes = host.bufferBytes();
     const change = bytes - this.lastBytes;
@@ -52,18 +52,18 @@ export class BufferCollector {
   }
 
   /** Called when a buffer is allocated for a request. If it is huge, those of earlier requests are freed before it fills. */
-  noteRequest(bytes: number): void {
-    if (bytes >= MIN_GARBAGE_BYTES) this.parts.host.soon(() => this.makeRoom());
+  recordRequest(bytes: number): void {
+    if (bytes >= MIN_GARBAGE_BYTES) this.deps.host.soon(() => this.makeRoom());
   }
 
   private makeRoom(): void {
-    const { host, dropReferences } = this.parts;
+    const { host, dropReferences } = this.deps;
     if (!this.hasGarbage(host.bufferBytes())) return;
     dropReferences();
     host.collectBuffers();
   }
 
   private hasGarbage(bytes: number): boolean {
-    return bytes - this.ownBytes - this.parts.clientBytes() >= MIN_GARBAGE_BYTES;
+    return bytes - this.ownBytes - this.deps.clientBytes() >= MIN_GARBAGE_BYTES;
   }
 }

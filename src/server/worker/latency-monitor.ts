@@ -14,7 +14,7 @@ export class LatencyMonitor {
     this.events = events;
   }
 
-  note(event: LatencyEvent, ms: number): void {
+  record(event: LatencyEvent, ms: number): void {
     if (this.thresholdMs > 0 && ms >= this.thresholdMs) this.events.add(event, ms, this.clock.wallMs());
   }
 
@@ -22,7 +22,7 @@ export class LatencyMonitor {
   time<T>(event: LatencyEvent, run: () => T): T {
     const beganMs = this.clock.uptimeMs();
     const result = run();
-    this.note(event, this.clock.uptimeMs() - beganMs);
+    this.record(event, this.clock.uptimeMs() - beganMs);
     return result;
   }
 }

@@ -18,7 +18,7 @@ import { TLS_MATERIAL } from '../net/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls-store.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK, workUnderWay } from '../persistence/data-set-lock.ts';
-import { noteClaim } from '../persistence/directory-claim.ts';
+import { recordClaim } from '../persistence/directory-claim.ts';
 import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
@@ -154,7 +154,7 @@ function switchJournal(targets: SettingsTargets): string | null {
     const errorText =
       targets.claimJournal(location.parent, settings.path('appenddirname')) ??
       turnJournalOn(location, access, journalMemory, policies, libraries);
-    if (errorText === null) noteClaim(access.process, location);
+    if (errorText === null) recordClaim(access.process, location);
     return errorText;
   } catch (error) {
     if (isSystemError(error)) return error.message;

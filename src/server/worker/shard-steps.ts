@@ -100,7 +100,7 @@ export class ShardSteps {
     try {
       for (const h of entries) {
         ctx.changes?.addKey(ks.shard, ks.hashOf(h));
-        access.versions[ks.shard].noteKey(ks.hashOf(h));
+        access.versions[ks.shard].markKey(ks.hashOf(h));
         const record = ctx.effectIn(ks, db, 2);
         record.argText('DEL');
         ks.key(h);

@@ -27,7 +27,7 @@ const BUFFER_BYTES = 64 * 1024;
 /** The messages that do not wait for the script: connections, and those without which no other worker could start to take SCRIPT KILL. */
 const URGENT: ReadonlySet<ToWorker['kind']> = new Set(['client', 'client-arrives', 'add-rings', 'check-ring']);
 
-export interface SlowScriptPollerParts {
+export interface SlowScriptPollerDeps {
   host: Host;
   store: ScriptStore;
   scripts: Scripts;
@@ -45,7 +45,7 @@ export interface SlowScriptPollerParts {
 export class SlowScriptPoller {
   /** The setting busy-reply-threshold. */
   busyAfterMs = Number.POSITIVE_INFINITY;
-  private readonly parts: SlowScriptPollerParts;
+  private readonly deps: SlowScriptPollerDeps;
   /** Bits of the process state, for slow scripts of this thread and of others. */
   private ownBits = 0;
   private otherBits = 0;
@@ -56,9 +56,9 @@ export class SlowScriptPoller {
   /** The number of the last script run that was logged. */
   private loggedRun = -1;
 
-  constructor(parts: SlowScriptPollerParts) {
-    this.parts = parts;
-    parts.scripts.whileRunning = () => this.poll();
+  constructor(deps: SlowScriptPollerDeps) {
+    this.deps = deps;
+    deps.scripts.whileRunning = () => this.poll();
   }
 
   /** STATE.scriptBusy or STATE.functionBusy while commands must answer BUSY, otherwise 0. */
@@ -73,22 +73,22 @@ export class SlowScriptPoller {
 
   /** Looks for slow scripts of other threads. Called before each batch of a client. */
   beforeBatch(): void {
-    if (this.otherBits !== 0 || this.parts.store.isAnySlow) this.checkOthers();
+    if (this.otherBits !== 0 || this.deps.store.isAnySlow) this.checkOthers();
   }
 
   checkOthers(): void {
-    const slow = this.parts.store.slowThread(this.busyAfterMs, this.parts.host.clock.uptimeMs());
+    const slow = this.deps.store.slowThread(this.busyAfterMs, this.deps.host.clock.uptimeMs());
     this.otherBits = slow === 0 ? 0 : this.busyBit(slow);
   }
 
   private busyBit(thread: number): number {
-    return this.parts.store.runs(thread) === RUNS.function ? STATE.functionBusy : STATE.scriptBusy;
+    return this.deps.store.runs(thread) === RUNS.function ? STATE.functionBusy : STATE.scriptBusy;
   }
 
   /** Serves clients if the script has become slow and a poll is due. Called by the running script. */
   private poll(): void {
-    const { store, thread, clients, outbox } = this.parts;
-    const now = this.parts.host.clock.uptimeMs();
+    const { store, thread, clients, outbox } = this.deps;
+    const now = this.deps.host.clock.uptimeMs();
     if (now < this.nextPollMs || store.runsForMs(thread, now) < this.busyAfterMs) return;
     this.report(now);
     this.ownBits = this.busyBit(thread);
@@ -96,15 +96,15 @@ export class SlowScriptPoller {
     outbox.sendInScript();
     this.buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
     clients.serveInScript(this.buffer, this.args);
-    this.parts.transport.flush();
+    this.deps.transport.flush();
     this.ownBits = 0;
-    const ended = this.parts.host.clock.uptimeMs();
+    const ended = this.deps.host.clock.uptimeMs();
     this.nextPollMs = ended + Math.max(POLL_EVERY_MS, (ended - now) * SHARE_OF_SCRIPT);
   }
 
   /** Logs the script once, and reports it to the other threads. */
   private report(now: number): void {
-    const { store, thread, scripts, log } = this.parts;
+    const { store, thread, scripts, log } = this.deps;
     const run = store.runNumber(thread);
     if (this.loggedRun === run) return;
     this.loggedRun = run;
@@ -117,7 +117,7 @@ export class SlowScriptPoller {
 
   /** Handles the urgent messages of the acceptor. The others wait for the event loop. */
   private takeMessages(): void {
-    const { host, takeMessage, onMessage } = this.parts;
+    const { host, takeMessage, onMessage } = this.deps;
     for (let message = takeMessage(); message !== undefined; message = takeMessage()) {
       if (URGENT.has(message.kind)) onMessage(message);
       else if (this.later.push(message) === 1) host.soon(this.handleLater);
@@ -126,6 +126,6 @@ export class SlowScriptPoller {
 
   /** Handles the messages that had to wait. Must be called before any later message is handled. */
   readonly handleLater = (): void => {
-    for (const message of this.later.splice(0)) this.parts.onMessage(message);
+    for (const message of this.later.splice(0)) this.deps.onMessage(message);
   };
 }

@@ -23,7 +23,7 @@ import type { WorkerPart } from './worker-part.ts';
 /** Tells a client with RESP3 to empty its cache. */
 const INVALIDATE_ALL = Buffer.from('>2\r\n$10\r\ninvalidate\r\n_\r\n');
 
-export interface WorkerClientsParts {
+export interface WorkerClientsDeps {
   server: ServerContext;
   thread: ConnectionThread;
   transport: Transport;
@@ -47,17 +47,17 @@ interface ClientOrigin {
 /** Opens, moves and forgets them on that worker's thread. Connections are named by the id of their session. */
 export class WorkerClients {
   private readonly connections = new Map<number, Connection>();
-  private readonly parts: WorkerClientsParts;
+  private readonly deps: WorkerClientsDeps;
   private readonly records: ClientRecords;
 
-  constructor(parts: WorkerClientsParts) {
-    this.parts = parts;
-    this.records = parts.server.clients;
+  constructor(deps: WorkerClientsDeps) {
+    this.deps = deps;
+    this.records = deps.server.clients;
   }
 
   /** Takes over a new socket. `unixPath` is the path of a Unix socket, or '' for TCP. See Session for `nodePort`. */
   adopt(socket: Socket, unixPath: string, nodePort = -1): void {
-    const { server, thread, transport, finished } = this.parts;
+    const { server, thread, transport, finished } = this.deps;
     const isUnixSocket = unixPath !== '';
     // The acceptor has checked TCP connections.
     const isTooMany = isUnixSocket && this.records.count() >= server.settings.number('maxclients');
@@ -93,7 +93,7 @@ export class WorkerClients {
    * own for CLIENT KILL. Returns null if there are too many clients.
    */
   openInProcess(socket: LocalSocket): Connection | null {
-    const { server, thread } = this.parts;
+    const { server, thread } = this.deps;
     const id = this.records.nextId();
     const isTooMany = this.records.count() >= server.settings.number('maxclients');
     const origin = { id, addr: `in-process:${id}`, laddr: 'in-process:0', fd: -1, isUnixSocket: true };
@@ -112,7 +112,7 @@ export class WorkerClients {
   }
 
   private sessionOf({ id, addr, laddr, fd, isUnixSocket }: ClientOrigin): Session | null {
-    const { server, thread } = this.parts;
+    const { server, thread } = this.deps;
     const nowMs = server.monotonicMs();
     const record = this.records.open({ id, addr, laddr, fd, nowMs, isUnixSocket });
     if (record < 0) return null;
@@ -128,7 +128,7 @@ export class WorkerClients {
   }
 
   private connect(socket: ClientSocket | LocalSocket, session: Session): Connection {
-    const { thread, canMove } = this.parts;
+    const { thread, canMove } = this.deps;
     const isFixed = !canMove || socket instanceof LocalSocket || session.isUnixSocket || socket.isEncrypted;
     if (isFixed) thread.counters[COUNTER.fixedConnections]++;
     const connection = new Connection(socket, session, thread, isFixed);
@@ -138,7 +138,7 @@ export class WorkerClients {
 
   /** Adopts a new TCP connection after its TLS handshake. */
   beginTls(socket: Socket, nodePort: number): void {
-    const { handshakes, finished } = this.parts;
+    const { handshakes, finished } = this.deps;
     handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, '', nodePort), onFailure: finished });
   }
 
@@ -147,10 +147,10 @@ export class WorkerClients {
     const connection = this.connections.get(session.id);
     if (connection === undefined) return;
     this.connections.delete(session.id);
-    const { server, thread, finished } = this.parts;
+    const { server, thread, finished } = this.deps;
     if (connection.isFixed) thread.counters[COUNTER.fixedConnections]--;
     session.leave();
-    session.closePast();
+    session.closeView();
     for (const state of session.stateList) state.close();
     const subscriptions = server.pushes.leaving(session);
     // After the first step no push is sent.
@@ -177,9 +177,9 @@ export class WorkerClients {
 
   /** Takes over a connection from another worker. */
   unpack({ handle, session: packed, input }: MovingClient): void {
-    const { server, thread, transport } = this.parts;
+    const { server, thread, transport } = this.deps;
     const session = unpackSession(server, packed);
-    for (const part of this.parts.featureParts) part.restoreClient?.(session, packed.states);
+    for (const part of this.deps.featureParts) part.restoreClient?.(session, packed.states);
     const socket = socketOf(handle, { pauseOnCreate: true });
     this.records.takeOver(session.record, socketFd(socket));
     thread.counters[COUNTER.connectionMoves]++;
@@ -198,7 +198,7 @@ export class WorkerClients {
    * `own` is this worker.
    */
   moveToNodes(own: number): void {
-    const topology = this.parts.server.topology.read();
+    const topology = this.deps.server.topology.read();
     if (topology === null) return;
     for (const { session } of this.connections.values()) {
       const to = session.nodePort < 0 ? own : (topology.workers[session.nodePort] ?? own);
@@ -213,7 +213,7 @@ export class WorkerClients {
   /** Closes the connections that CLIENT KILL on other workers has marked. Called whenever this worker is woken. */
   closeKilled(): void {
     if (!this.records.takeKillWanted()) return;
-    for (const part of this.parts.featureParts) part.onKill?.();
+    for (const part of this.deps.featureParts) part.onKill?.();
     for (const connection of this.connections.values()) {
       if (this.records.killWanted(connection.session.record)) connection.close();
     }
@@ -232,14 +232,14 @@ export class WorkerClients {
 
   /** Closes subscribers to channels that their users may not use any more. */
   closeUnentitled(): void {
-    this.parts.server.users.sync();
+    this.deps.server.users.sync();
     for (const connection of this.connections.values())
       if (!mayKeepSubscriptions(connection.session)) connection.close();
   }
 
   /** Closes a connection of any worker for maxmemory-clients. A connection of another worker is already marked, so that worker is only woken. */
   evict(record: number, id: number): void {
-    const { thread, server } = this.parts;
+    const { thread, server } = this.deps;
     const connection = this.connections.get(id);
     thread.counters[COUNTER.evictedClients]++;
     if (connection !== undefined) {

@@ -39,7 +39,7 @@ function isIdle({
     clientRecords.countOf(start.worker) === 0 &&
     dispatcher.isIdle &&
     cleanup.isDone &&
-    !server.pasts.holdsPages &&
+    !server.readViews.holdsPages &&
     featureParts.every((part) => part.isIdle?.() !== false) &&
     !access.latchPriority.requested() &&
     localExpiries.isEmpty

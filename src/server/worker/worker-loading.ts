@@ -1,10 +1,10 @@
 /** A worker's part in loading the data: an executor, and scripts, that replay records. */
 
 import { CommandContext } from '../../engine/api/command-context.ts';
-import { executorParts } from '../../engine/dispatch/create-worker.ts';
+import { executorDeps } from '../../engine/dispatch/create-worker.ts';
 import { Executor } from '../../engine/dispatch/executor.ts';
 import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
-import type { EngineParts } from '../../engine/scripting/compiled-engine.ts';
+import type { EngineDeps } from '../../engine/scripting/compiled-engine.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { RecordedScripts } from '../persistence/recorded-scripts.ts';
 import { UnknownTypes } from '../persistence/unknown-types.ts';
@@ -12,7 +12,7 @@ import { WorkerLoader } from '../persistence/worker-replay.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 /** Returns the loader. It makes its executors and scripts only when it needs them. */
-export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts, 'host'>): WorkerLoader {
+export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps, 'host'>): WorkerLoader {
   const { access, control, scripting, settings, server, timing } = worker;
   const nowMs = worker.host.clock.wallMs;
   return new WorkerLoader({
@@ -30,12 +30,12 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineParts
 }
 
 /** Returns an executor for a RecordApplier, which journals nothing. Its clock is 0, so no key expires during the replay. */
-export function replayExecutor({ host, parts, access, scripting }: WorkerThread): Executor {
+export function replayExecutor({ host, deps, access, scripting }: WorkerThread): Executor {
   // INFO counts only commands of clients
   const counters = new Float64Array(COUNTER_NAMES.length);
-  const ctx = new CommandContext({ ...parts, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });
+  const ctx = new CommandContext({ ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, counters });
   ctx.scripting = scripting;
   ctx.loadedMs = host.clock.wallMs();
   access.usage.advance(host.clock.monotonicMs());
-  return new Executor({ ...executorParts(parts), ctx, fail: failHalfApplied });
+  return new Executor({ ...executorDeps(deps), ctx, fail: failHalfApplied });
 }

@@ -96,7 +96,7 @@ export function defragTask({ host, access, start, settings, counters, executor, 
     },
     run() {
       const beganMs = host.clock.uptimeMs();
-      if (defrag.tick()) latency.note('active-defrag-cycle', host.clock.uptimeMs() - beganMs);
+      if (defrag.tick()) latency.record('active-defrag-cycle', host.clock.uptimeMs() - beganMs);
     },
   };
 }

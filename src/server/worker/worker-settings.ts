@@ -44,5 +44,5 @@ export function copySettings(worker: WorkerThread): void {
   executor.ctx.signalNewKeys((eventBits & EVENT_CLASS.newKey) !== 0);
   executor.ctx.signalsOverwrites = (eventBits & (EVENT_CLASS.overwritten | EVENT_CLASS.typeChanged)) !== 0;
   pushes.reads.maxKeys = settings.number('tracking-table-max-keys');
-  if (eventBits !== 0) worker.noteAllChanges();
+  if (eventBits !== 0) worker.markAllChanges();
 }

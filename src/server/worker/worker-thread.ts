@@ -9,7 +9,7 @@ import type { CommandTable } from '../../engine/api/command.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import type { Session } from '../../engine/api/session.ts';
 import { threadUsers } from '../../engine/api/thread-users.ts';
-import { createWorker, type Engine, type WorkerParts } from '../../engine/dispatch/create-worker.ts';
+import { createWorker, type Engine, type WorkerDeps } from '../../engine/dispatch/create-worker.ts';
 import type { Evictor } from '../../engine/dispatch/evictor.ts';
 import { unsavedError } from '../../engine/dispatch/gate.ts';
 import { PushHub } from '../../engine/pubsub/push-hub.ts';
@@ -87,9 +87,9 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   readonly reply = new ReplyWriter();
   readonly args = new Args();
   readonly limits = newConnectionLimits();
-  readonly inputs = new InputBuffers((bytes) => this.bufferCollector.noteRequest(bytes));
+  readonly inputs = new InputBuffers((bytes) => this.bufferCollector.recordRequest(bytes));
   readonly bufferCollector: BufferCollector;
-  readonly parts: WorkerParts;
+  readonly deps: WorkerDeps;
   readonly executor;
   readonly pipeline;
   readonly blocked;
@@ -117,7 +117,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   /** Wakes the periodic tasks from idle mode. */
   private wakeTasks: () => void = () => {};
 
-  /** See SlowScriptPollerParts for `takeMessage`. */
+  /** See SlowScriptPollerDeps for `takeMessage`. */
   constructor(
     { features, commands: allCommands }: FeatureSet<WorkerFeature>,
     threadHost: Host,
@@ -143,7 +143,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.counters = this.allCounters.own(worker);
     this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
     const durability = (this.durability = new WorkerDurability(start.journal, access, thread, (ms) =>
-      this.latency.note('aof-fsync-always', ms),
+      this.latency.record('aof-fsync-always', ms),
     ));
     const users = threadUsers(start.users, commands, settings, access);
     this.replication = new StreamLog(start.replication, (to) => access.wakeWorker(to));
@@ -157,7 +157,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       (text) => control.logAt('warning', text),
     );
     this.pushes = this.makePushHub();
-    this.parts = {
+    this.deps = {
       ...{ commands, shared, access, journals: durability.journals, counters: this.counters },
       ...{
         users,
@@ -181,11 +181,11 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       awaitShardTime: () => this.maintenance.hurry(),
       fail: (error) => control.die(error),
       hidesUserData: () => hidesUserData(settings),
-      noteEviction: (ms) => this.latency.note('eviction-cycle', ms),
+      recordEviction: (ms) => this.latency.record('eviction-cycle', ms),
       makeContext: (waiting) => workerContext(this, waiting),
       running: access.heartbeats.taskWord(thread),
     };
-    this.engine = createWorker(this.parts);
+    this.engine = createWorker(this.deps);
     const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
     this.executor = executor;
     this.pipeline = pipeline;
@@ -296,12 +296,12 @@ export class WorkerThread implements ConnectionThread, TurnListener {
         const session = this.clients.find(id);
         return session?.closeAfterReply ? null : session;
       },
-      noteAllChanges: () => this.noteAllChanges(),
+      markAllChanges: () => this.markAllChanges(),
     });
   }
 
   /** Makes the commands of all workers report the keys that they change. This is never switched off, which would need all latches. */
-  noteAllChanges(): void {
+  markAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
   }
 

@@ -46,26 +46,26 @@ export class LinkNews {
 
   // ---- worker 0
 
-  noteUp(id: string, offset: number): void {
+  recordUp(id: string, offset: number): void {
     this.change({ id, ups: this.events.ups + 1 }, offset);
   }
 
-  noteFailure(reason: string, hadConnected: boolean): void {
+  recordFailure(reason: string, hadConnected: boolean): void {
     this.change({ failures: this.events.failures + 1, failure: reason.slice(0, MAX_REASON_CHARACTERS), hadConnected });
   }
 
-  noteApplyError(reason: string): void {
+  recordApplyError(reason: string): void {
     this.change({ applyError: reason.slice(0, MAX_REASON_CHARACTERS) });
   }
 
   /** Wakes those who wait, after the state of the link has changed. */
-  noteState(): void {
+  recordState(): void {
     Atomics.add(this.i32, VERSION, 2);
     this.wake();
   }
 
   /** Publishes the offset up to which the master's commands have run. */
-  noteApplied(offset: number): void {
+  recordApplied(offset: number): void {
     this.f64[OFFSET] = offset;
     Atomics.add(this.i32, PROGRESS, 1);
     Atomics.notify(this.i32, PROGRESS);

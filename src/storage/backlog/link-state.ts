@@ -68,19 +68,19 @@ export class LinkState {
     Atomics.store(this.i32, DATA_DROPPED, Number(isDropped));
   }
 
-  noteDown(nowMs: number): void {
+  recordDown(nowMs: number): void {
     this.f64[DOWN_MS] = nowMs;
   }
 
-  noteInput(nowMs: number): void {
+  recordInput(nowMs: number): void {
     this.f64[INPUT_MS] = nowMs;
   }
 
-  noteRead(offset: number): void {
+  recordRead(offset: number): void {
     this.f64[READ_OFFSET] = offset;
   }
 
-  noteSync(read: number, total: number): void {
+  recordSync(read: number, total: number): void {
     this.f64[SYNC_READ] = read;
     this.f64[SYNC_TOTAL] = total;
   }

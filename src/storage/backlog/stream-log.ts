@@ -97,7 +97,7 @@ export class StreamLog extends ChainAppender {
   begin(): void {
     const { i32, f64, lock, head } = this.words;
     lockWord(i32, lock);
-    this.marks.note(f64[head], this.database);
+    this.marks.record(f64[head], this.database);
     this.moveToHead();
   }
 
@@ -324,7 +324,7 @@ export class StreamLog extends ChainAppender {
   }
 
   /** Counts records that only Skein replicas get. */
-  noteWrapped(records: number): void {
+  markWrapped(records: number): void {
     Atomics.add(this.words.i32, this.words.wrapped, records);
   }
 

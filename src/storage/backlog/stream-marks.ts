@@ -57,7 +57,7 @@ export class StreamMarks {
   }
 
   /** Notes that a transaction begins at `offset`. */
-  note(offset: number, db: number): void {
+  record(offset: number, db: number): void {
     const { words } = this;
     if (offset < words[NEXT]) return;
     const at = this.indexOf(words[COUNT]++);

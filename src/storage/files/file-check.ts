@@ -159,7 +159,7 @@ function checkOne(files: Files, path: string, isLast: boolean, validators: Recor
       from > 0 ? 'records after it' : 'an append-only file of Redis',
       `records: ${records}, last good offset ${wholeTo}`,
     );
-    noteDatabases(lines, databases);
+    markDatabases(lines, databases);
     if (damage !== null) throw damage;
     return wholeTo === size ? whole(path, lines) : torn(path, lines, wholeTo, size - wholeTo, isLast);
   });
@@ -175,11 +175,11 @@ function checkRdb(files: Files, path: string, lines: string[], validator: ValueV
     `version ${version}, ${endOffset} bytes, checksum valid or absent`,
     `keys: ${keys}, with an expiry time: ${expiries}, databases: ${databases}, function libraries: ${libraries}`,
   );
-  noteDatabases(lines, databasesNeeded);
+  markDatabases(lines, databasesNeeded);
   return endOffset;
 }
 
 /** Mentions the setting `databases` if its default is too low. */
-function noteDatabases(lines: string[], needed: number): void {
+function markDatabases(lines: string[], needed: number): void {
   if (needed > USUAL_DATABASES) lines.push(`the setting databases must be at least ${needed}`);
 }

@@ -39,7 +39,7 @@ const EMPTY_KEYS_NAMED = 20;
 /** Space for an entry, its string value, and growth of the table. */
 const ENTRY_CAPACITY_BYTES = 1 << 20;
 
-export interface RdbLoadParts {
+export interface RdbLoadDeps {
   files: Files;
   /** Which blocks this thread sums up, if several load the file. `checkShares` must follow with the results of all. */
   sumShare?: SumShare;
@@ -99,28 +99,28 @@ export const WAITS = Symbol('waits');
 export type LoadSteps<Result> = Generator<unknown, Result, void>;
 
 /** Loads the file at `path`, and yields between steps. Throws DamageError, FileTooLargeError and system errors. */
-export function* rdbLoadSteps(path: string, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
-  const reader = new RdbFileReader(parts.files, path, parts.sumShare);
+export function* rdbLoadSteps(path: string, deps: RdbLoadDeps): LoadSteps<RdbLoaded> {
+  const reader = new RdbFileReader(deps.files, path, deps.sumShare);
   try {
-    return yield* loadSteps(reader, parts);
+    return yield* loadSteps(reader, deps);
   } finally {
     reader.close();
   }
 }
 
 /** Works like `rdbLoadSteps`, for any input. */
-export function* loadSteps(reader: RdbInput, parts: RdbLoadParts): LoadSteps<RdbLoaded> {
-  const latches = parts.latches.filter((_, shard) => parts.owns(shard));
+export function* loadSteps(reader: RdbInput, deps: RdbLoadDeps): LoadSteps<RdbLoaded> {
+  const latches = deps.latches.filter((_, shard) => deps.owns(shard));
   try {
-    const load = new RdbLoad(reader, parts);
+    const load = new RdbLoad(reader, deps);
     const skippedInStep: SkippedKey[] = [];
     let skipped = 0;
-    if (parts.skipKey !== undefined) load.skipKey = (one) => skippedInStep.push(one);
+    if (deps.skipKey !== undefined) load.skipKey = (one) => skippedInStep.push(one);
     for (; ; yield) {
       while (!reader.refill()) yield WAITS;
       const isDone = stepLatched(load, latches);
       skipped += skippedInStep.length;
-      for (const one of skippedInStep.splice(0)) if (parts.owns(0)) parts.skipKey!(one);
+      for (const one of skippedInStep.splice(0)) if (deps.owns(0)) deps.skipKey!(one);
       if (isDone) break;
     }
     const { keys, expired, empty, emptyKeys, streamDb } = load;
@@ -148,7 +148,7 @@ class RdbLoad extends RdbWalk {
   expired = 0;
   empty = 0;
   readonly emptyKeys: string[] = [];
-  private readonly parts: RdbLoadParts;
+  private readonly deps: RdbLoadDeps;
   private readonly values: RdbValueReader[];
   private readonly shardOfSlot: Uint8Array;
   /** The batch of each shard, or null if another thread loads it. */
@@ -165,17 +165,17 @@ class RdbLoad extends RdbWalk {
   private entries = 0;
   private key = Buffer.alloc(256);
 
-  constructor(reader: RdbInput, parts: RdbLoadParts) {
-    super(reader, parts.spaces[0].databases);
-    this.parts = parts;
-    this.values = parts.spaces.map((space) => new RdbValueReader(space));
-    this.shardOfSlot = parts.shardOfSlot;
-    const { spaces, hasher, owns } = parts;
+  constructor(reader: RdbInput, deps: RdbLoadDeps) {
+    super(reader, deps.spaces[0].databases);
+    this.deps = deps;
+    this.values = deps.spaces.map((space) => new RdbValueReader(space));
+    this.shardOfSlot = deps.shardOfSlot;
+    const { spaces, hasher, owns } = deps;
     this.batches = spaces.map((ks, shard) => (owns(shard) ? new StringBatch(ks, hasher) : null));
     this.plan = new TablePlan(spaces, owns);
-    this.clock = spaces[0].usage.clockAt(Math.floor(parts.clockMs / 1000));
+    this.clock = spaces[0].usage.clockAt(Math.floor(deps.clockMs / 1000));
     this.batchBuf = reader.buf;
-    this.batchDb = parts.firstDb ?? 0;
+    this.batchDb = deps.firstDb ?? 0;
     reader.beforeMove = () => this.holds || this.putAll();
   }
 
@@ -192,7 +192,7 @@ class RdbLoad extends RdbWalk {
       if (reader.offset - this.reportedBytes > BYTES_PER_STEP) break;
     }
     if (done || reader.isArriving) this.putAll();
-    this.parts.progress(reader.offset - this.reportedBytes, this.entries);
+    this.deps.progress(reader.offset - this.reportedBytes, this.entries);
     this.reportedBytes = reader.offset;
     this.entries = 0;
     return done;
@@ -219,7 +219,7 @@ class RdbLoad extends RdbWalk {
    */
   private strings(max: number): number {
     if (this.expiry !== NO_EXPIRY || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
-    const { reader, parts, batches, shardOfSlot, plan } = this;
+    const { reader, deps, batches, shardOfSlot, plan } = this;
     const { buf, end } = reader;
     if (this.batchBuf !== buf) this.putAll();
     this.batchBuf = buf;
@@ -256,13 +256,13 @@ class RdbLoad extends RdbWalk {
       const batch = batches[shard];
       if (batch === null) continue;
       reader.pos = pos;
-      if (expiry !== NO_EXPIRY && expiry <= parts.nowMs) this.expired++;
+      if (expiry !== NO_EXPIRY && expiry <= deps.nowMs) this.expired++;
       else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, expiry);
       else if (batch.add(keyStart, keyEnd, at, pos, expiry)) this.put(batch);
     }
     reader.pos = pos;
     this.entries += count;
-    plan.note(count);
+    plan.record(count);
     return count;
   }
 
@@ -296,7 +296,7 @@ class RdbLoad extends RdbWalk {
 
   protected override selected(): void {
     this.putAll();
-    this.batchDb = (this.parts.firstDb ?? 0) + this.db;
+    this.batchDb = (this.deps.firstDb ?? 0) + this.db;
   }
 
   protected override expect(keys: number): void {
@@ -304,29 +304,29 @@ class RdbLoad extends RdbWalk {
   }
 
   protected override library(code: string): void {
-    if (this.parts.owns(0)) this.parts.library(code);
+    if (this.deps.owns(0)) this.deps.library(code);
   }
 
   protected override entry(rdbType: number): void {
-    const { reader, parts } = this;
+    const { reader, deps } = this;
     const length = reader.sEnd - reader.sStart;
     if (this.key.length < length) this.key = Buffer.alloc(length * 2);
     reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);
     const shard = this.shardOfSlot[slotOf(this.key, 0, length)];
     this.plan.met[shard] = 1;
-    this.plan.note(1);
-    const expired = this.expiry !== NO_EXPIRY && this.expiry <= parts.nowMs;
-    if (expired && parts.owns(shard)) this.expired++;
-    if (!parts.owns(shard) || expired) skipRdbValue(rdbType, reader);
+    this.plan.record(1);
+    const expired = this.expiry !== NO_EXPIRY && this.expiry <= deps.nowMs;
+    if (expired && deps.owns(shard)) this.expired++;
+    if (!deps.owns(shard) || expired) skipRdbValue(rdbType, reader);
     else this.load(rdbType, shard, length);
     this.entries++;
   }
 
   private load(rdbType: number, shard: number, keyBytes: number): void {
-    const { reader, parts, key, batchDb: db } = this;
-    const ks = parts.spaces[shard];
+    const { reader, deps, key, batchDb: db } = this;
+    const ks = deps.spaces[shard];
     const value = this.values[shard];
-    const hash = parts.hasher.hash(key, 0, keyBytes);
+    const hash = deps.hasher.hash(key, 0, keyBytes);
     if (reader.isArriving) this.needValue(rdbType);
     this.holds = true;
     const outcome = value.read(rdbType, reader);
@@ -336,7 +336,7 @@ class RdbLoad extends RdbWalk {
     else value.drop();
     this.holds = false;
     if (outcome === READ.damaged) throw value.damage!;
-    if (outcome === READ.empty) return this.noteEmpty(keyBytes);
+    if (outcome === READ.empty) return this.recordEmpty(keyBytes);
     if (twice || !capacity) this.refuse(twice);
   }
 
@@ -347,7 +347,7 @@ class RdbLoad extends RdbWalk {
     this.reader.pos = pos;
   }
 
-  private noteEmpty(keyBytes: number): void {
+  private recordEmpty(keyBytes: number): void {
     if (this.empty++ < EMPTY_KEYS_NAMED) this.emptyKeys.push(this.key.toString('latin1', 0, keyBytes));
   }
 

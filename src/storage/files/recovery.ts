@@ -72,14 +72,14 @@ function scanAll(location: DataSetLocation, dataSet: DataSet): ScanResult[] {
 }
 
 /** The files of a shard, to be scanned on any thread. */
-export interface ScanOrder {
+export interface FileScanRequest {
   shard: number;
   shards: number;
   files: ShardFile[];
 }
 
 /** Returns the files to scan for each shard. Throws DamageError. */
-export function scanOrders(location: DataSetLocation, { shards }: DataSet): ScanOrder[] {
+export function scanOrders(location: DataSetLocation, { shards }: DataSet): FileScanRequest[] {
   return Array.from({ length: shards }, (_, shard) => ({
     shard,
     shards,

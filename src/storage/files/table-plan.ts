@@ -43,7 +43,7 @@ export class TablePlan {
   }
 
   /** Counts keys of the section. */
-  note(keys: number): void {
+  record(keys: number): void {
     if (this.unseen > 0 && (this.unseen -= keys) <= 0) this.share();
   }
 

@@ -4,7 +4,7 @@
  *
  * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is slow or broken.
  */
-import { GroupCommit, type GroupCommitParts } from './group-commit.ts';
+import { GroupCommit, type GroupCommitDeps } from './group-commit.ts';
 import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';
 
 const TICK_MS = 1000;
@@ -18,24 +18,24 @@ export interface JournalReport {
   shard: number;
 }
 
-export interface CommitterParts extends GroupCommitParts {
+export interface CommitterDeps extends GroupCommitDeps {
   report: (report: JournalReport) => void;
 }
 
 /** Schedules group commits and retries failed writes. The journal thread calls `tick` in a loop, and `finish` at the end. */
 export class Committer {
-  private readonly parts: CommitterParts;
+  private readonly deps: CommitterDeps;
   private readonly i32: Int32Array;
   private readonly groupCommit: GroupCommit;
   private nextTickMs: number;
   private nextRetryMs = 0;
   private reportedState = 0;
 
-  constructor(parts: CommitterParts) {
-    this.parts = parts;
-    this.i32 = new Int32Array(parts.memory.control);
-    this.groupCommit = new GroupCommit(parts);
-    this.nextTickMs = parts.clock.uptimeMs() + TICK_MS;
+  constructor(deps: CommitterDeps) {
+    this.deps = deps;
+    this.i32 = new Int32Array(deps.memory.control);
+    this.groupCommit = new GroupCommit(deps);
+    this.nextTickMs = deps.clock.uptimeMs() + TICK_MS;
   }
 
   private get state(): number {
@@ -44,7 +44,7 @@ export class Committer {
 
   /** Runs a group commit if one is requested or due. Returns how long the thread may sleep, in ms, unless it is woken. */
   tick(): number {
-    const now = this.parts.clock.uptimeMs();
+    const now = this.deps.clock.uptimeMs();
     const wanted = Atomics.exchange(this.i32, GLOBAL.syncWanted, 0) === 1;
     const due = now >= this.nextTickMs;
     if (due) this.nextTickMs = this.nextTickMs + TICK_MS > now ? this.nextTickMs + TICK_MS : now + TICK_MS;
@@ -58,7 +58,7 @@ export class Committer {
     }
     this.reportChange();
     if (this.state !== 0) return RETRY_MS;
-    return Math.max(0, this.nextTickMs - this.parts.clock.uptimeMs());
+    return Math.max(0, this.nextTickMs - this.deps.clock.uptimeMs());
   }
 
   /** Writes, syncs and seals all files. No thread may append any more. Returns false if that failed. */
@@ -98,6 +98,6 @@ export class Committer {
     const state = this.state;
     if (state === this.reportedState) return;
     this.reportedState = state;
-    this.parts.report({ state, errno: this.i32[GLOBAL.errno], shard: this.i32[GLOBAL.brokenShard] });
+    this.deps.report({ state, errno: this.i32[GLOBAL.errno], shard: this.i32[GLOBAL.brokenShard] });
   }
 }

@@ -36,7 +36,7 @@ const DELAYED_SYNC_MS = 2000;
 /** Workers leave rounds to the journal thread if syncs take longer, because their clients would wait. */
 const FAST_SYNC_MS = 1;
 
-export interface GroupCommitParts {
+export interface GroupCommitDeps {
   memory: JournalMemory;
   files: Files;
   clock: Clock;
@@ -51,7 +51,7 @@ export class GroupCommit {
   readonly control: JournalControl;
   readonly journals: Journal[] = [];
   readonly words: JournalWords[] = [];
-  private readonly parts: GroupCommitParts;
+  private readonly deps: GroupCommitDeps;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly lanes: SyncLanes;
@@ -66,19 +66,19 @@ export class GroupCommit {
   private readonly bits = new BigInt64Array(1);
   private readonly bitsAsFloat = new Float64Array(this.bits.buffer);
 
-  constructor(parts: GroupCommitParts) {
-    this.parts = parts;
-    const { memory } = parts;
+  constructor(deps: GroupCommitDeps) {
+    this.deps = deps;
+    const { memory } = deps;
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control);
     this.control = new JournalControl(memory);
-    this.lanes = new SyncLanes(memory, parts.files);
+    this.lanes = new SyncLanes(memory, deps.files);
     this.heads = new Float64Array(memory.shards);
     this.ends = new Float64Array(memory.shards);
-    this.commitLog = new CommitLog(memory, this.words, parts.files);
+    this.commitLog = new CommitLog(memory, this.words, deps.files);
     this.requested = new Uint8Array(memory.shards);
     for (let shard = 0; shard < memory.shards; shard++) {
-      this.journals.push(new Journal(memory, shard, parts.files));
+      this.journals.push(new Journal(memory, shard, deps.files));
       this.words.push(new JournalWords(memory, shard));
     }
   }
@@ -148,7 +148,7 @@ export class GroupCommit {
     for (let shard = 0; shard < this.journals.length; shard++) if (!this.drainToHead(shard)) return false;
     const dirty = this.dirtyShards(due, all);
     if (dirty.length === 0 && !due && !all) return true;
-    const isLogged = !due && !all && this.commitLog.append(dirty, this.ends, this.parts.clock.monotonicMs());
+    const isLogged = !due && !all && this.commitLog.append(dirty, this.ends, this.deps.clock.monotonicMs());
     // The log begins again after a sync of files, so no shard may rely on it then.
     if (!isLogged)
       for (const words of this.words) if (isOnlyLogged(words) && !dirty.includes(words.shard)) dirty.push(words.shard);
@@ -224,7 +224,7 @@ export class GroupCommit {
   /** Syncs the files of these shards, or `fds` in their place. Returns false if one failed; then no sync is tried again. */
   private sync(shards: readonly number[], fds = shards.map((shard) => this.fdOf(shard))): boolean {
     if (shards.length === 0) return true;
-    const { clock } = this.parts;
+    const { clock } = this.deps;
     const begin = clock.uptimeMs();
     const failed = this.lanes.sync(fds);
     if (failed >= 0) {
@@ -235,7 +235,7 @@ export class GroupCommit {
     }
     const took = clock.uptimeMs() - begin;
     const always = shards.some((shard) => this.words[shard].i32[this.words[shard].policy] === POLICY.always);
-    if (always) this.parts.syncedForAlways?.(took);
+    if (always) this.deps.syncedForAlways?.(took);
     this.statistic(SYNC_STATISTIC.syncs, fds.length);
     this.statistic(SYNC_STATISTIC.commits, 1);
     if (took > DELAYED_SYNC_MS) this.statistic(SYNC_STATISTIC.delayedSyncs, 1);
@@ -259,7 +259,7 @@ export class GroupCommit {
 
   /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */
   wakeWaiters(): void {
-    this.control.wakeWaiters(this.parts.ring);
+    this.control.wakeWaiters(this.deps.ring);
   }
 
   private statistic(word: number, add: number): void {

@@ -160,7 +160,7 @@ export class KeyIndex {
   }
 
   /** Notes a change of the key buf[start, end), whose type is followed. `keys` is the number of keys in the database. */
-  note(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
+  record(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
     const { arena, table, words } = this;
     if (!this.hasPrefix(buf, start, end) || this.isUntouched(hash, buf, start, end)) return;
     const bytes = KEY_AT + end - start;

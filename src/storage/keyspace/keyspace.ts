@@ -144,8 +144,8 @@ export class Keyspace extends EntryBlocks {
   /** Links a new entry in place of `old` (0: none) and frees what `old` held. */
   private link(db: number, hash: number, h: number, expiry: number, old: number): void {
     if (this.index?.isFollowing === true) {
-      this.noteChange(db, h);
-      if (old !== 0) this.noteChange(db, old);
+      this.markChange(db, h);
+      if (old !== 0) this.markChange(db, old);
     }
     if (old === 0) {
       const { account } = this.arena;
@@ -167,11 +167,11 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Notes for the secondary index that an entry changes. It keeps the registers. */
-  private noteChange(db: number, h: number): void {
+  private markChange(db: number, h: number): void {
     if (db !== 0 || this.index?.followsType(this.typeOf(h)) !== true) return;
     const { kBuf, kStart, kEnd } = this;
     this.key(h);
-    this.index.note(this.hashOf(h), this.kBuf, this.kStart, this.kEnd, this.count(0));
+    this.index.record(this.hashOf(h), this.kBuf, this.kStart, this.kEnd, this.count(0));
     this.kBuf = kBuf;
     this.kStart = kStart;
     this.kEnd = kEnd;
@@ -211,7 +211,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Removes an entry from the table, the slot index and the expiry heaps. */
   private unlink(db: number, h: number): void {
-    if (this.index?.isFollowing === true) this.noteChange(db, h);
+    if (this.index?.isFollowing === true) this.markChange(db, h);
     this.arena.account = NO_KEY;
     this.table.remove(this.roots[db], this.hashOf(h), h);
     if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
@@ -341,7 +341,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Stores the root and encoding that the structure of an entry has now, and counts its new size. Call it after each change of a structure. */
   setStructure(db: number, h: number, root: number, encoding: number): void {
-    if (this.index?.isFollowing === true) this.noteChange(db, h);
+    if (this.index?.isFollowing === true) this.markChange(db, h);
     const type = this.typeOf(h);
     const now = this.classOf(type, root, encoding);
     this.sizes.move(db, type, this.writeStructure(h, root, encoding, now), now);
@@ -380,7 +380,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or shrinks. */
   setExpiry(db: number, h: number, expiry: number): number {
-    if (this.index?.isFollowing === true) this.noteChange(db, h);
+    if (this.index?.isFollowing === true) this.markChange(db, h);
     const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
     const w = (h & OFFSET_MASK) << 2;
     const meta = i32[w + WORD_META];

@@ -17,7 +17,7 @@ export function beginShardLoad(header: ShardHeader, nowMs: number, totalBytes: n
 }
 
 /** Notes that the owner has loaded `bytes` more bytes. */
-export function noteLoaded(header: ShardHeader, bytes: number): void {
+export function recordLoaded(header: ShardHeader, bytes: number): void {
   header.f64[SHARD_F64.loadedBytes] += bytes;
 }
 

@@ -52,19 +52,19 @@ export class ShardVersions {
     this.words = words;
   }
 
-  noteKey(hash: number): void {
+  markKey(hash: number): void {
     if (this.words[ERA] !== 0) this.words[FIRST_COUNTER + (hash & (COUNTERS - 1))]++;
     this.blocks.mark(hash);
   }
 
-  noteAllKeys(): void {
+  markAllKeys(): void {
     this.words[ERA] = 0;
     this.words[ALL_CHANGED] = this.words[LAST_EPOCH];
   }
 
   /** Changes all versions and ends all snapshots, because a load replaces the data. */
   reset(): void {
-    this.noteAllKeys();
+    this.markAllKeys();
     this.blocks.endAll();
   }
 

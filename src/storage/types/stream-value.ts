@@ -305,9 +305,9 @@ export class Streams implements ValueKind {
     }
     arena.willChange(root);
     this.setLength(root, this.length(root) - 1);
-    this.noteDeleted(root, id);
+    this.markDeleted(root, id);
     this.loadId(root, STREAM_FIRST_ID, this.other);
-    if (id.compare(this.other) === 0 || this.length(root) === 0) this.noteFirst(root);
+    if (id.compare(this.other) === 0 || this.length(root) === 0) this.recordFirst(root);
     return true;
   }
 
@@ -320,7 +320,7 @@ export class Streams implements ValueKind {
   }
 
   /** Finds the first id again and stores it. */
-  private noteFirst(root: number): void {
+  private recordFirst(root: number): void {
     this.cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, false);
     this.setId(root, STREAM_FIRST_ID, this.cursor.next() ? this.cursor.id : ZERO_ID);
   }
@@ -364,7 +364,7 @@ export class Streams implements ValueKind {
     if (deleted === 0) return 0;
     this.arena.willChange(root);
     this.setLength(root, left);
-    this.noteFirst(root);
+    this.recordFirst(root);
     return deleted;
   }
 
@@ -424,11 +424,11 @@ export class Streams implements ValueKind {
   settleTrim(root: number, deleted: number, hole: StreamId): void {
     this.arena.willChange(root);
     this.setLength(root, this.length(root) - deleted);
-    this.noteDeleted(root, hole);
-    this.noteFirst(root);
+    this.markDeleted(root, hole);
+    this.recordFirst(root);
   }
 
-  private noteDeleted(root: number, id: StreamId): void {
+  private markDeleted(root: number, id: StreamId): void {
     this.loadId(root, STREAM_MAX_DELETED_ID, this.other);
     if (id.compare(this.other) > 0) this.setId(root, STREAM_MAX_DELETED_ID, id);
   }

@@ -223,7 +223,7 @@ export class ClientSession {
         if (!name.includes('un')) this.isSubscribed = true;
         if (--confirmations > 0) continue;
       } else if (reply.kind === 'push') continue;
-      await this.noteState(name, words, reply);
+      await this.recordState(name, words, reply);
       return null;
     }
   }
@@ -239,7 +239,7 @@ export class ClientSession {
     this.show(reply, isPlain);
   }
 
-  private async noteState(name: string, words: readonly string[], reply: Reply): Promise<void> {
+  private async recordState(name: string, words: readonly string[], reply: Reply): Promise<void> {
     const failed = reply.kind === 'error';
     const isAlone = words.length === 1;
     if (name === 'auth') await this.selectWanted();

@@ -53,13 +53,13 @@ export async function findBigKeys(session: ClientSession): Promise<void> {
     const sizes = await session.askAll(known.map(({ key, type }) => [...MEASURES[type][0].split(' '), key]));
     for (const [i, { key, type }] of known.entries()) {
       // Otherwise the key was deleted or replaced meanwhile.
-      if (sizes[i].kind === 'integer') note(found, type, key, Number(sizes[i].text));
+      if (sizes[i].kind === 'integer') record(found, type, key, Number(sizes[i].text));
     }
   }
   session.console.print(summary(found));
 }
 
-function note(found: Map<string, Found>, type: string, key: string, size: number): void {
+function record(found: Map<string, Found>, type: string, key: string, size: number): void {
   const one = found.get(type) ?? { keys: 0, total: 0, largest: key, size };
   found.set(type, one);
   one.keys++;

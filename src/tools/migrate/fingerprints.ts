@@ -1,27 +1,27 @@
 /** Computes the digests by which `skein migrate` compares values whose bytes differ. */
 import { ToolPool } from '../check/tool-pool.ts';
-import { PayloadBench, PayloadError } from './payload-bench.ts';
+import { PayloadInspector, PayloadError } from './payload-inspector.ts';
 
 /** A task gets payloads of at least this size together, so that its message costs little beside its work. */
 const TASK_BYTES = 16 << 10;
 /** Digests of this many bytes take about as long as the start of a thread. */
 const BYTES_BEFORE_THREADS = 1 << 20;
 
-/** The arguments of `PayloadBench.fingerprint`. */
+/** The arguments of `PayloadInspector.fingerprint`. */
 export type FingerprintRequest = readonly [payload: string, nowMs: number, isPlain: boolean];
 /** Its result, or the message of its PayloadError. */
 export type Fingerprint = string | null | { errorText: string };
 
-let bench: PayloadBench | undefined;
+let inspector: PayloadInspector | undefined;
 
-/** Returns the one PayloadBench of this thread. Each reserves much address space. */
-export const ownBench = (): PayloadBench => (bench ??= new PayloadBench());
+/** Returns the one PayloadInspector of this thread. Each reserves much address space. */
+export const ownInspector = (): PayloadInspector => (inspector ??= new PayloadInspector());
 
 /** The task of a thread. */
 export function runFingerprintTask(requests: readonly FingerprintRequest[]): Fingerprint[] {
   return requests.map((request) => {
     try {
-      return ownBench().fingerprint(...request);
+      return ownInspector().fingerprint(...request);
     } catch (error) {
       if (!(error instanceof PayloadError)) throw error;
       return { errorText: error.message };

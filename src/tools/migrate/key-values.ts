@@ -1,9 +1,9 @@
 /** Reads keys at both servers, and decides whether they are equal. */
 import { STREAM_TYPE } from '../../storage/keyspace/data-types/stream-type.ts';
 import { MAX_EXPIRY_MS } from '../../storage/keyspace/entry.ts';
-import { type Fingerprint, Fingerprints, ownBench } from './fingerprints.ts';
+import { type Fingerprint, Fingerprints, ownInspector } from './fingerprints.ts';
 import { keyName, type Omissions } from './omissions.ts';
-import { foreignTypeOf, formOf, hasSameBytes, PayloadError } from './payload-bench.ts';
+import { foreignTypeOf, formOf, hasSameBytes, PayloadError } from './payload-inspector.ts';
 import { type KeyBatch, MigrateError, type Peer } from './peer.ts';
 
 /** The replies to one batch of DUMPs lie in the memory of the source, which must not run short of it. */
@@ -26,7 +26,7 @@ export class KeyValues {
   readonly source: Peer;
   readonly target: Peer;
   readonly omissions: Omissions;
-  private readonly bench = ownBench();
+  private readonly inspector = ownInspector();
   private readonly fingerprints = new Fingerprints();
   /** How far the later of the servers' clocks is ahead of this machine's, in ms. */
   private readonly clockLeadMs: number;
@@ -62,8 +62,8 @@ export class KeyValues {
     return (await read(this.source, batch)).map((value, i) => {
       if (value === null) return null;
       const foreignType = foreignTypeOf(value.payload);
-      if (foreignType !== null) this.omissions.noteUnknown(db, keys[i], foreignType);
-      else if (named(db, keys[i], () => this.isLossy(value))) this.omissions.noteLossy(db, keys[i]);
+      if (foreignType !== null) this.omissions.recordUnknown(db, keys[i], foreignType);
+      else if (named(db, keys[i], () => this.isLossy(value))) this.omissions.recordLossy(db, keys[i]);
       return foreignType === null ? value : null;
     });
   }
@@ -115,11 +115,11 @@ export class KeyValues {
 
   /** Returns the payload that the target can restore. */
   payloadForTarget(db: number, key: string, { payload }: Value): string {
-    return this.target.isSkein ? payload : named(db, key, () => this.bench.convert(payload, this.target.dialect));
+    return this.target.isSkein ? payload : named(db, key, () => this.inspector.convert(payload, this.target.dialect));
   }
 
   private isLossy({ payload }: Value): boolean {
-    return !this.target.isSkein && this.bench.isLossy(payload, this.target.dialect);
+    return !this.target.isSkein && this.inspector.isLossy(payload, this.target.dialect);
   }
 }
 

@@ -37,16 +37,16 @@ export class Omissions {
     this.options = options;
   }
 
-  noteUnknown(db: number, key: string, type: string): void {
+  recordUnknown(db: number, key: string, type: string): void {
     this.unknown.add(`${keyName(db, key)} (${type})`);
   }
 
-  noteLossy(db: number, key: string): void {
+  recordLossy(db: number, key: string): void {
     this.lossy.add(keyName(db, key));
   }
 
   /** Notes all items of a kind that the target lacks, or has in another form. */
-  noteMissing(kind: StateKind, names: readonly string[]): void {
+  recordMissing(kind: StateKind, names: readonly string[]): void {
     const quoted = names.map(quoteWord);
     const sentence = `The target would lack, or differ in, ${countedItems(kind, names.length)} of the source: ${examples(quoted)}.`;
     if (names.length === 0) this.missing.delete(kind);
@@ -54,7 +54,7 @@ export class Omissions {
   }
 
   /** Notes that a server does not show the items of a kind, so that any of them may be missing. */
-  noteHidden(kind: StateKind, role: 'source' | 'target'): void {
+  recordHidden(kind: StateKind, role: 'source' | 'target'): void {
     const names = [`any ${kind.title[1]}: the ${role} does not show them`];
     this.missing.set(kind, { sentence: `The ${role} does not show its ${kind.title[1]}.`, names });
   }

@@ -38,7 +38,7 @@ export class ReplicaTransfer implements Transfer {
   async prepare(): Promise<void> {
     await this.follow();
     say('The target follows the source.');
-    await this.noteDialect();
+    await this.recordDialect();
     this.refuseEvictions = await watchEvictions(this.values.target);
     const keys = await this.compareAll();
     await this.compareSuspects();
@@ -90,7 +90,7 @@ export class ReplicaTransfer implements Transfer {
   }
 
   /** A stream has one dialect for all replicas. If it is poorer than the target's, the comparison finds what is missing, and this says why. */
-  private async noteDialect(): Promise<void> {
+  private async recordDialect(): Promise<void> {
     const { source, target } = this.values;
     const dialect = (await source.info('replication')).get('repl_dialect');
     if (target.isSkein || dialect === undefined || dialect === target.dialect.name) return;

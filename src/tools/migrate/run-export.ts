@@ -73,7 +73,7 @@ function exportData(options: ExportOptions): void {
     throw new ReplayRefusedError(`${file} exists. --replace overwrites it.`);
   const { data, path, kind } = loadStoppedData(options);
   const omissions = lossesOf(data, options);
-  for (const one of UNEXPORTED) omissions.noteMissing(one, one.stored(data));
+  for (const one of UNEXPORTED) omissions.recordMissing(one, one.stored(data));
   const obstacles = omissions.obstacles();
   if (obstacles.length > 0) throw new ReplayRefusedError(obstacles.join('\n'));
   const { keys } = data.saveRdb(file, { first: 0, end: data.access.spaces.length }, dialect);
@@ -92,7 +92,7 @@ function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): 
     forEachEntry(spaces, db, (ks, h) => {
       if (!isLossyIn(ks, h, options.dialect)) return;
       ks.key(h);
-      omissions.noteLossy(db, ks.kBuf.toString('latin1', ks.kStart, ks.kEnd));
+      omissions.recordLossy(db, ks.kBuf.toString('latin1', ks.kStart, ks.kEnd));
     });
   }
   return omissions;

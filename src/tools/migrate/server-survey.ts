@@ -111,7 +111,7 @@ export async function surveyKeys(values: KeyValues): Promise<string[]> {
   for await (const { db, keys } of source.scan('Looking at the keys')) {
     const types = (await source.askAll(keys.map((key) => ['TYPE', key]))).map(({ text }) => text);
     for (const [i, type] of types.entries()) {
-      if (!known.has(type)) omissions.noteUnknown(db, keys[i], type);
+      if (!known.has(type)) omissions.recordUnknown(db, keys[i], type);
       else if (lacking.has(type)) stranded.push(`${keyName(db, keys[i])} (${type})`);
     }
     if (!mayLose) continue;

@@ -32,12 +32,12 @@ export async function surveyState({ source, target, omissions }: Ends): Promise<
   for (const kind of OTHER_STATE) {
     const [from, to] = await Promise.all([kind.read(source), kind.read(target)]);
     const { removal } = kind;
-    if (from === null) omissions.noteHidden(kind, 'source');
+    if (from === null) omissions.recordHidden(kind, 'source');
     else if (removal && from.isExact && to?.isExact)
       moving.push({ kind, removal, wanted: from.commands, present: to.commands });
-    else if (to === null && from.commands.size > 0) omissions.noteHidden(kind, 'target');
+    else if (to === null && from.commands.size > 0) omissions.recordHidden(kind, 'target');
     // A name alone does not prove that the target has the same item.
-    else omissions.noteMissing(kind, unmatched(from.commands, from.isExact ? to?.commands : undefined));
+    else omissions.recordMissing(kind, unmatched(from.commands, from.isExact ? to?.commands : undefined));
   }
   return moving;
 }

@@ -16,7 +16,7 @@ export interface LoadTarget {
   readonly password?: string;
 }
 
-export type LoadOrder =
+export type LoadRequest =
   | { readonly kind: 'open'; readonly target: LoadTarget; readonly workload: Workload; readonly clients: number[] }
   | { readonly kind: 'run'; readonly ms: number }
   | { readonly kind: 'close' };
@@ -131,7 +131,7 @@ class LoadClients {
 /** Answers each order with one message. */
 export function serveLoadOrders(port: MessagePort): void {
   let clients: LoadClients | undefined;
-  const obey = async (order: LoadOrder): Promise<LoadAnswer> => {
+  const obey = async (order: LoadRequest): Promise<LoadAnswer> => {
     if (order.kind === 'run') return { result: await clients!.run(order.ms) };
     clients?.close();
     if (order.kind === 'close') return {};
@@ -139,7 +139,7 @@ export function serveLoadOrders(port: MessagePort): void {
     for (const number of order.clients) await clients.connect(order.target, number);
     return {};
   };
-  port.on('message', async (order: LoadOrder) => {
+  port.on('message', async (order: LoadRequest) => {
     port.postMessage(await obey(order).catch((error: Error) => ({ failure: error.message })));
   });
 }

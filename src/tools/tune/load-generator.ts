@@ -4,7 +4,7 @@ import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
 import type { ServerLink } from '../cli/server-link.ts';
-import type { LoadAnswer, LoadOrder, LoadTarget, ThreadResult } from './load-clients.ts';
+import type { LoadAnswer, LoadRequest, LoadTarget, ThreadResult } from './load-clients.ts';
 import { askInfo, inTime, withLink } from './server-questions.ts';
 import { timeAt } from './time-buckets.ts';
 import { sumOf, type Workload } from './workload.ts';
@@ -32,7 +32,7 @@ async function cpuSeconds(link: ServerLink): Promise<number> {
 }
 
 /** Sends each thread an order. It waits for all of them before it throws: a late answer would pass for that of the next order. */
-async function order(threads: readonly Worker[], orderOf: (thread: number) => LoadOrder): Promise<ThreadResult[]> {
+async function order(threads: readonly Worker[], orderOf: (thread: number) => LoadRequest): Promise<ThreadResult[]> {
   const answers = await Promise.all(
     threads.map(async (thread, i) => {
       thread.postMessage(orderOf(i));

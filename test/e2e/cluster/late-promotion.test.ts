@@ -50,14 +50,14 @@ test('a replica without the data of its group reports an infinite data age', () 
   const inGroup = (groupId: string, ...ids: string[]) => ids.map((id) => ({ id, groupId }) as NodeRecord);
   const hasData = () => watch.facts(0).masterSilenceMs < Infinity;
   stream.followMaster();
-  stream.link.noteDown(Date.now());
-  for (const master of ['a', 'b']) watch.noteMaster(master, inGroup('first', 'me', 'a', 'b'));
+  stream.link.recordDown(Date.now());
+  for (const master of ['a', 'b']) watch.recordMaster(master, inGroup('first', 'me', 'a', 'b'));
   expect(hasData()).toBe(true);
 
   stream.link.isDataDropped = true;
   expect(hasData()).toBe(false);
   stream.link.isDataDropped = false;
   // Node b has lost its last slot to c, and already replicates c.
-  watch.noteMaster('c', inGroup('second', 'me', 'b', 'c'));
+  watch.recordMaster('c', inGroup('second', 'me', 'b', 'c'));
   expect(hasData()).toBe(false);
 });

@@ -10,7 +10,7 @@ import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { describeSkein } from './data-files.ts';
-import { noteChecked, noteFaults } from './fault-tally.ts';
+import { recordChecked, recordFaults } from './fault-tally.ts';
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -26,7 +26,7 @@ const OPTIONS = { options: { appendonly: 'yes' }, skeinOptions: { workers: 2, sh
  * Writes until the disk fails, and checks that another client then gets the error. Records each acknowledged key.
  */
 async function writeUntilRefused(server: ServerProcess) {
-  noteFaults('disks that take or sync no more');
+  recordFaults('disks that take or sync no more');
   const writer = await server.connect();
   const acknowledged: string[] = [];
   const keys = Array.from({ length: KEYS }, (_, n) => `k:${n}`);
@@ -53,7 +53,7 @@ async function writeUntilRefused(server: ServerProcess) {
 async function expectAll(server: ServerProcess, keys: readonly string[]): Promise<void> {
   const client = await server.connect();
   expect(await client.call('EXISTS', 'never written', ...keys)).toBe(keys.length);
-  noteChecked(keys.length);
+  recordChecked(keys.length);
 }
 
 /** Limits the file size of the process, so that larger writes fail as on a full disk. */
@@ -130,7 +130,7 @@ describeSkein('a disk that', () => {
     await client.must('SET', 'k', '1');
     expect(((await client.call('DEBUG', 'RELOAD')) as ReplyError).message).toContain('planted');
     expect(await client.call('GET', 'k')).toBe('1');
-    noteFaults('data sets that cannot take their place');
+    recordFaults('data sets that cannot take their place');
     expect(readdirSync(server.directory).filter((name) => name.startsWith('appendonlydir'))).toEqual([]);
   });
 
@@ -142,7 +142,7 @@ describeSkein('a disk that', () => {
       /rdb_last_bgsave_status:(\w+)/.exec(String(await client.call('INFO', 'persistence')))?.[1];
     // A file cannot replace a directory.
     mkdirSync(join(server.directory, 'dump.rdb'));
-    noteFaults('snapshots that cannot be written', 3);
+    recordFaults('snapshots that cannot be written', 3);
     expect(((await client.call('SAVE')) as ReplyError).message).toBe('ERR');
     await client.must('SET', 'k', '2');
     await client.must('BGSAVE');

@@ -4,7 +4,7 @@
  */
 import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';
 import type { ClientHistory, KeyValues } from './crash-load.ts';
-import { noteChecked } from './fault-tally.ts';
+import { recordChecked } from './fault-tally.ts';
 
 export interface Durability {
   readonly shards: number;
@@ -54,7 +54,7 @@ export function checkRecovered(history: ClientHistory, found: KeyValues, promise
     return fits.reverse(); // the latest first
   });
   if (!choose(runs, fitting, [])) throw new Error(torn(history, shards, runs, fitting));
-  noteChecked(Math.max(0, ...shards.map((shard) => promise.durable(history, shard))));
+  recordChecked(Math.max(0, ...shards.map((shard) => promise.durable(history, shard))));
 }
 
 /** Tries to take one run of each shard so that no command is in one shard and not in another. */

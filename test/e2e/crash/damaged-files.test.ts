@@ -9,7 +9,7 @@ import { dice } from '../checkers/concurrent-clients.ts';
 import { checkRecovered, NOTHING } from './crash-check.ts';
 import { type ClientHistory, readBack, runLoad } from './crash-load.ts';
 import { batchStarts, cutFile, describeSkein, fileBytes, flipBit, lastIncrement } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const CUTS = Number(process.env['CRASH_CUTS'] ?? 2);
 const SEED = seedOf('CRASH_SEED');
@@ -52,7 +52,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
         // A file that ends between two batches is whole: a crash leaves such files, and there is nothing to cut.
         if (batchStarts(path).includes(cut)) cut--;
         cutFile(path, cut);
-        noteFaults('torn tails');
+        recordFaults('torn tails');
       });
       expect(await server.ready(), server.log()).toBe(true);
       const contents = await readBack(server, CLIENTS);
@@ -98,7 +98,7 @@ describeSkein(`damaged files (seed ${SEED})`, () => {
         path = lastIncrement(directory, i % SHARDS);
         flipped = FIRST_LINE + roll(Math.floor(fileBytes(path) / 2));
         flipBit(path, flipped);
-        noteFaults('flipped bits');
+        recordFaults('flipped bits');
       });
       const damaged = readFileSync(path);
       expect((await server.exit()).code).toBe(1);

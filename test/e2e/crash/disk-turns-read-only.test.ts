@@ -8,7 +8,7 @@ import { ReplyError } from '../../support/reply-reader.ts';
 import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 import { canMakeReadOnly, LoopDisk } from './loop-disk.ts';
 import { WriteLoad } from './write-load.ts';
 
@@ -46,7 +46,7 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     await load.end();
     disk.becomeReadOnly();
     await load.begin(server);
-    noteFaults('disks that turn read-only');
+    recordFaults('disks that turn read-only');
     await waitUntil('the failure in the log', () => server.log().includes('cannot be written'));
     const client = await server.connect();
     expect(String(((await client.call('SET', 'other', '1')) as ReplyError).message)).toMatch(/^MISCONF /);

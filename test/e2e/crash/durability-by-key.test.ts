@@ -16,7 +16,7 @@ import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { describeSkein } from './data-files.ts';
-import { noteChecked, noteFaults } from './fault-tally.ts';
+import { recordChecked, recordFaults } from './fault-tally.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
 const SEED = seedOf('CRASH_SEED');
@@ -110,7 +110,7 @@ async function killAndCompare(shards: number, command: Pick<StartOptions, 'comma
     await randomLoad(client, roll);
     const before = await digests(client, KEPT);
     await server.kill();
-    noteFaults('kills at a random moment');
+    recordFaults('kills at a random moment');
     server = servers.add(await ServerProcess.start(start));
     const reader = await server.connect();
     expect(await digests(reader, KEPT)).toEqual(before);
@@ -198,7 +198,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
       const again = servers.add(await ServerProcess.start(start));
       const reader = await again.connect();
       expect(await reader.call('GET', 'lock:1')).toBe(String(acknowledged));
-      noteChecked(300);
+      recordChecked(300);
       const [a, b] = (await reader.call('MGET', 'a', 'b')) as unknown[];
       expect(a).toBe(b);
       await again.kill();

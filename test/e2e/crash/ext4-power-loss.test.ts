@@ -15,7 +15,7 @@ import { TIMEOUT_MS } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 import { canMakeDisks, LoopDisk } from './loop-disk.ts';
 
 const ROUNDS = Number(process.env['POWER_ROUNDS'] ?? 1);
@@ -80,7 +80,7 @@ async function losePowerAgainAndAgain(rounds: number, rewriting: boolean, plants
       // Otherwise the server could still report the disk failure to a client.
       freeze(victim);
       power.cutPower();
-      noteFaults('losses of power on ext4');
+      recordFaults('losses of power on ext4');
       victim.signal('SIGKILL');
     };
     const rewriter = rewriting ? keepRewriting(victim) : Promise.resolve();

@@ -9,12 +9,12 @@ export const TALLY_FILE = 'SKEIN_FAULT_TALLY';
 /** The kind under which checked writes stand in the list. */
 export const CHECKED = 'acknowledged writes checked';
 
-export function noteFaults(kind: string, count = 1): void {
+export function recordFaults(kind: string, count = 1): void {
   const path = process.env[TALLY_FILE];
   if (path !== undefined) appendFileSync(path, `${count} ${kind}\n`);
 }
 
 /** Records that this many acknowledged writes were found after a fault. */
-export function noteChecked(count: number): void {
-  noteFaults(CHECKED, count);
+export function recordChecked(count: number): void {
+  recordFaults(CHECKED, count);
 }

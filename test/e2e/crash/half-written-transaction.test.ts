@@ -7,7 +7,7 @@ import { busy, type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { describeSkein } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const SHARDS = 2;
 /** Keys of the first and the second shard. */
@@ -37,7 +37,7 @@ describeSkein('a partly written transaction', () => {
       await waitUntil('the other client sees it', async () => (await other.call('GET', SECOND)) === 'tx');
       expect(await other.call('APPEND', SECOND, '+')).toBe('tx+'.length);
       await server.kill();
-      noteFaults('kills at a planted place');
+      recordFaults('kills at a planted place');
       const again = servers.add(await server.restart(planted([])));
       expect(await (await again.connect()).call('MGET', FIRST, SECOND)).toEqual(['tx', 'tx+']);
     },

@@ -14,7 +14,7 @@ import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { canMount, describeSkein, lastIncrement } from './data-files.ts';
-import { noteChecked, noteFaults } from './fault-tally.ts';
+import { recordChecked, recordFaults } from './fault-tally.ts';
 
 const SHARDS = 2;
 const servers = new ServerGroup();
@@ -46,7 +46,7 @@ async function inject(server: ServerProcess, calls: string, what: string): Promi
   const args = ['-f', '-qq', '-o', log, ...paths, '-e', `trace=${calls}`, '-e', `inject=${calls}:${what}`];
   const tracer = spawn('strace', [...args, '-p', String(server.pid)], { stdio: 'ignore' });
   tracers.push(tracer);
-  noteFaults(`calls of the system with strace's ${what.replace(/=\d+/, '')}`);
+  recordFaults(`calls of the system with strace's ${what.replace(/=\d+/, '')}`);
   const ended = new Promise((resolve) => tracer.once('close', resolve));
   await waitUntil('every thread is traced', () => {
     const threads = execFileSync('sh', ['-c', `grep -h TracerPid /proc/${server.pid}/task/*/status`], {
@@ -79,7 +79,7 @@ async function expectKeys(server: ServerProcess, count: number): Promise<void> {
   const client = await server.connect();
   const keys = Array.from({ length: count }, (_, n) => `k${n}`);
   expect(await client.call('EXISTS', ...keys)).toBe(count);
-  noteChecked(count);
+  recordChecked(count);
   client.close();
 }
 
@@ -175,7 +175,7 @@ describeSkein('a disk that fails', () => {
       const client = await server.connect();
       expect(await writeKeys(client, 0, 3000)).toEqual({ acknowledged: 3000, refusal: '' });
       const { bfree, bsize } = statfsSync(directory);
-      noteFaults('disks filled up');
+      recordFaults('disks filled up');
       writeFileSync(filler, Buffer.alloc(bfree * bsize - 24_000));
       expect(await client.call('SAVE')).toBeInstanceOf(ReplyError);
       await client.call('BGREWRITEAOF');

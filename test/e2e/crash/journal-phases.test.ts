@@ -16,7 +16,7 @@ import { ServerGroup, ServerProcess, type StartOptions } from '../../support/ser
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type ClientHistory, type KeyValues, readBack, runLoad } from './crash-load.ts';
 import { describeSkein } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const MAX_PASSAGES = Number(process.env['CRASH_PASSAGES'] ?? 0);
 const SEED = seedOf('CRASH_SEED');
@@ -184,7 +184,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     loaded = true;
     await rewriter;
     const hit = histories.some((history) => history.ackedAtMs.length < history.commands.length);
-    if (hit) noteFaults('kills at a planted place');
+    if (hit) recordFaults('kills at a planted place');
     if (hit) await server.exit();
     else await server.kill();
     return hit;
@@ -229,7 +229,7 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
       await crashAt([killsAt(torn, 3)]);
       const victim = servers.add(await ServerProcess.spawn(options([killsAt(where, passage)])));
       expect((await victim.exit()).signal).toBe('SIGKILL');
-      noteFaults('kills at a planted place');
+      recordFaults('kills at a planted place');
     }
     const server = servers.add(await ServerProcess.start(options([])));
     await check(server);

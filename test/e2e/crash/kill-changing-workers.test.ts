@@ -7,7 +7,7 @@ import { WorkerChurn } from '../../support/worker-churn.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const ROUNDS = Number(process.env['CRASH_ROUNDS'] ?? 1);
 const SEED = seedOf('CRASH_SEED');
@@ -43,7 +43,7 @@ test.each([
     expect(await server.exit()).toEqual({ code: null, signal: 'SIGKILL' });
     await churn.done;
     expect(server.log()).toMatch(/Worker \d has ended/);
-    noteFaults('kills at a random moment');
+    recordFaults('kills at a random moment');
     server = servers.add(await server.restart());
     contents = await readBack(server, CLIENTS);
     for (const history of histories)

@@ -12,7 +12,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const ROUNDS = Number(process.env['CRASH_ROUNDS'] ?? 1);
 const SEED = seedOf('CRASH_SEED');
@@ -41,7 +41,7 @@ describe(`seed ${SEED}`, () => {
       const load = { clients: CLIENTS, seed: SEED + round, pipelines: Infinity, maxDepth: 40, onAnswer };
       const histories = await runLoad(server, load, contents);
       expect(await server.exit()).toEqual({ code: null, signal: 'SIGKILL' });
-      noteFaults('kills at a random moment');
+      recordFaults('kills at a random moment');
       // any number of workers opens the same files
       server = servers.add(await server.restart({ skeinOptions: { ...skeinOptions, workers: 1 + roll(3) } }));
       contents = await readBack(server, CLIENTS);

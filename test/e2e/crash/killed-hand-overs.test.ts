@@ -16,7 +16,7 @@ import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { describeSkein } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 import { elementsOf, HandOverAccount, runHandOvers } from './hand-over-load.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
@@ -65,7 +65,7 @@ async function crashAgainAndAgain(run: Run): Promise<HandOverAccount> {
     await runHandOvers(server, { ...LOAD, seed: SEED + round, killAfter: 1 + roll(run.max), signal }, account);
     expect(await server.exit()).toEqual(run.isClean ? { code: 0, signal: null } : { code: null, signal });
     if (run.power) losePower(directory, SHARDS, roll);
-    else noteFaults('kills at a random moment');
+    else recordFaults('kills at a random moment');
     server = servers.add(await ServerProcess.start(start));
     account.settle(await elementsOf(server), run.isClean === true);
   }

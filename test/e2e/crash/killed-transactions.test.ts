@@ -5,7 +5,7 @@ import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { bankRace } from '../checkers/list-append-clients.ts';
 import { describeSkein } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const KILLS = Number(process.env['CRASH_ROUNDS'] ?? 1);
 const EACH = 1000;
@@ -29,7 +29,7 @@ describeSkein('transactions over all shards', () => {
         /total_commands_processed:\d{4,}/.test(String(await probe.must('INFO'))),
       );
       await server.kill();
-      noteFaults('kills at a random moment');
+      recordFaults('kills at a random moment');
       await expect(race).rejects.toThrow();
       server = servers.add(await server.restart({}));
       const after = (await (await server.connect()).must('MGET', ...accounts)) as string[];

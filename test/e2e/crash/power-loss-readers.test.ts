@@ -13,7 +13,7 @@ import { type Command, ConnectionLost } from '../../support/resp-client.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { describeSkein } from './data-files.ts';
-import { noteChecked } from './fault-tally.ts';
+import { recordChecked } from './fault-tally.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
 const ROUNDS = Number(process.env['POWER_ROUNDS'] ?? 2);
@@ -82,7 +82,7 @@ async function crashWithReaders(rounds: number, plants: readonly Plant[]): Promi
         expect(Number(await client.must('GET', key)), `a reader has seen more of ${key}`).toBeGreaterThanOrEqual(
           seen[at],
         );
-      noteChecked(COUNTERS.length);
+      recordChecked(COUNTERS.length);
     }
   } finally {
     await servers.removeAll();

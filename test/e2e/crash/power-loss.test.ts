@@ -17,7 +17,7 @@ import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, acknowledgedBefore, checkRecovered, type Durability, NOTHING } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
 import { describeSkein } from './data-files.ts';
-import { noteChecked } from './fault-tally.ts';
+import { recordChecked } from './fault-tally.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
 const ROUNDS = Number(process.env['POWER_ROUNDS'] ?? 1);
@@ -199,7 +199,7 @@ describeSkein(`power loss (seed ${SEED})`, () => {
 
   test('all writes survive after a journal rewrite', async () => {
     expect(await losePowerAfterRewrite([])).toBe(100);
-    noteChecked(100);
+    recordChecked(100);
   });
 
   if (!WITH_HUNTS) return;

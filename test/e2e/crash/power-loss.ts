@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { COMMIT_LOG } from '../../../src/storage/files/data-set.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { cutFile, fileBytes, increments, zeroBytes } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const SYNC_LOG = 'synced-sizes.txt';
 /** This directory keeps hard links to the files that renames replaced, and the commit log as it was at its last sync. */
@@ -92,7 +92,7 @@ function syncedBytes(directory: string, path: string): number {
 /** Drops each shard's unsynced bytes, entirely or from a random offset, and may zero a remaining page. Returns the bytes dropped. */
 export function losePower(directory: string, shards: number, roll: (limit: number) => number): number {
   let dropped = 0;
-  noteFaults('losses of power');
+  recordFaults('losses of power');
   loseNames(directory);
   const [commitLog, syncedLog] = [join(directory, 'appendonlydir', COMMIT_LOG), join(directory, REPLACED, COMMIT_LOG)];
   if (existsSync(commitLog) && existsSync(syncedLog)) renameSync(syncedLog, commitLog);

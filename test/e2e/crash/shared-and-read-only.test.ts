@@ -9,7 +9,7 @@ import { SKEIN, serverUnderTest } from '../../support/server-command.ts';
 import { type Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { canMount, describeSkein, lastIncrement } from './data-files.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 const servers = new ServerGroup();
 const directories: string[] = [];
@@ -51,7 +51,7 @@ describeSkein('two servers in one directory', () => {
     }
     expect(readFileSync(lastIncrement(directory, 0)).equals(before)).toBe(true);
     await first.kill();
-    noteFaults('second servers in one directory', 2);
+    recordFaults('second servers in one directory', 2);
     const third = await servers.start(options(directory));
     expect(await (await third.connect()).must('GET', 'k')).toBe('1');
   });
@@ -65,7 +65,7 @@ describeSkein('two servers in one directory', () => {
     expect(String((refusal as ReplyError).message)).toMatch(/in use by another server/);
     expect(await client.call('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'no']);
     await client.must('SET', 'k', '1');
-    noteFaults('second servers in one directory', 1);
+    recordFaults('second servers in one directory', 1);
   });
 
   test('the journal may be switched off and on again, by clients of any worker', async () => {
@@ -117,7 +117,7 @@ describe.skipIf(serverUnderTest().kind === 'stock' || !canMount())('a read-only 
     await client.must('SAVE');
     await server.kill();
     execFileSync('mount', ['-o', 'remount,ro', mounted]);
-    noteFaults('read-only file systems', 1);
+    recordFaults('read-only file systems', 1);
     return directory;
   }
 

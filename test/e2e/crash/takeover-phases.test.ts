@@ -12,7 +12,7 @@ import { describeWith } from '../../support/describe-with.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 
 /** CRASH_PASSAGES=1: all phases, not one in three. */
 const EVERY_PHASE = process.env['CRASH_PASSAGES'] !== undefined;
@@ -79,7 +79,7 @@ describeWith(['redis-server'], 'kill while Redis files are taken over', () => {
     const start: StartOptions = { command: SKEIN, directory, options, skeinOptions: { workers: 2, shards: SHARDS } };
     const victim = servers.add(await ServerProcess.spawn({ ...start, ...planted([plant]) }));
     expect((await victim.exit()).signal, victim.log()).toBe('SIGKILL');
-    noteFaults('kills at a planted place');
+    recordFaults('kills at a planted place');
     expect(redisFiles(directory)).toEqual(before);
 
     const server = await servers.start(start);

@@ -17,7 +17,7 @@ import { waitUntil, within } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { describeSkein } from './data-files.ts';
 import { CHANGING, FailingCalls, SYNCS } from './failing-calls.ts';
-import { noteFaults } from './fault-tally.ts';
+import { recordFaults } from './fault-tally.ts';
 import { WriteLoad } from './write-load.ts';
 
 const ROUNDS = Number(process.env['CRASH_ROUNDS'] ?? 1);
@@ -204,7 +204,7 @@ async function weather(
     const before = await digest(server);
     await expectTidy(server);
     await server.kill();
-    noteFaults('kills after a storm of upkeep');
+    recordFaults('kills after a storm of upkeep');
     await restart();
     expect(await digest(server)).toBe(before);
     // Second, the server is killed amid operations that keep the journal on. Sometimes syncs fail too, which stops all writes.
@@ -217,9 +217,9 @@ async function weather(
     const isEnough = (): boolean => load.acknowledged >= min || victim.log().includes('cannot be written');
     await Promise.race([stormed, waitUntil('writes, or a refusal', isEnough, settleMs)]);
     victim.signal('SIGKILL');
-    noteFaults('kills amid a storm of upkeep');
+    recordFaults('kills amid a storm of upkeep');
     await Promise.all([stormed, load.end(), victim.exit()]);
-    noteFaults('calls of the file system that fail', failing.takeCount());
+    recordFaults('calls of the file system that fail', failing.takeCount());
     await restart();
   }
 }

@@ -12,7 +12,7 @@ import { ServerGroup, type ServerProcess } from '../../support/server-process.ts
 import { waitUntil, within } from '../../support/wait-until.ts';
 import { describeSkein } from './data-files.ts';
 import { CHANGING, FailingCalls, SYNCS } from './failing-calls.ts';
-import { noteChecked, noteFaults } from './fault-tally.ts';
+import { recordChecked, recordFaults } from './fault-tally.ts';
 
 const servers = new ServerGroup();
 let failing: FailingCalls | null = null;
@@ -73,7 +73,7 @@ async function meet(server: ServerProcess, [disk, appendfsync, rule, first, late
   // Otherwise the sync of an earlier write could hit the failure first.
   await other.must('WAITAOF', 1, 0, 0);
   failing!.begin(1, disk === 'sync' ? SYNCS : CHANGING, disk === 'EIO' ? 'EIO' : 'ENOSPC');
-  noteFaults('disks that refuse, with a table of what clients get');
+  recordFaults('disks that refuse, with a table of what clients get');
   expect(await answer(writer, 'SET', 'lock:written', 'new'), what).toBe(first);
   await expectReads(server);
   // A policy without syncs hits the failure only when a client requests one.
@@ -172,7 +172,7 @@ describeSkein('replies while the disk fails', () => {
       failing!.end();
       await server.kill();
       server = servers.add(await server.restart());
-      noteChecked(1);
+      recordChecked(1);
     };
     if (workers === 1) await pipelineMeetsFullDisk(server);
     for (const row of FULL) await meet(server, row);

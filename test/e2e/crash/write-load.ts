@@ -7,7 +7,7 @@ import { ReplyError } from '../../support/reply-reader.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
-import { noteChecked } from './fault-tally.ts';
+import { recordChecked } from './fault-tally.ts';
 
 const KEYS = 12;
 const MAX_BYTES = 3000;
@@ -74,7 +74,7 @@ class Writer {
     const [left, right] = this.pair.map((key) => this.known.get(key)![0]);
     if (left !== right)
       throw new Error(`one command wrote ${this.pair}, but they are ${short(left)} and ${short(right)}`);
-    noteChecked(this.acknowledged);
+    recordChecked(this.acknowledged);
     this.acknowledged = 0;
   }
 }

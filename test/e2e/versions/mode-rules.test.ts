@@ -173,13 +173,13 @@ describe('CLIENT SNAPSHOT ON', () => {
   });
 
   test('a long-lived snapshot retains only one version while short ones open and close', () => {
-    const { pasts } = a.worker.server;
+    const { readViews } = a.worker.server;
     a.line('SET k 1000; CLIENT SNAPSHOT ON');
     const commit = () => b.line('CLIENT SNAPSHOT ON; MULTI; INCR k; EXEC');
     commit();
-    const bytes = pasts.keptBytes;
+    const bytes = readViews.keptBytes;
     for (let i = 0; i < 500; i++) commit();
-    expect([pasts.count, pasts.keptBytes, a.line('GET k'), b.line('GET k')]).toEqual([1, bytes, '1000', '1501']);
+    expect([readViews.count, readViews.keptBytes, a.line('GET k'), b.line('GET k')]).toEqual([1, bytes, '1000', '1501']);
   });
 
   const ELEMENTS = Number(process.env['PAST_ELEMENTS'] ?? 20_000);
@@ -195,7 +195,7 @@ describe('CLIENT SNAPSHOT ON', () => {
     const wanted = [a.line(read), a.line(count)];
     a.line('CLIENT SNAPSHOT ON');
     b.line(change);
-    expect(a.worker.server.pasts.keptBytes).toBeLessThan(fill.includes('APPEND') ? ELEMENTS * 100 : 200_000);
+    expect(a.worker.server.readViews.keptBytes).toBeLessThan(fill.includes('APPEND') ? ELEMENTS * 100 : 200_000);
     expect(a.worker.send(a.client, ...read.split(' '))).toBe(null);
     a.worker.server.cleanup.work();
     expect(b.worker.send(b.client, 'DEL', 'k')).toBe(':1\r\n');

@@ -5,7 +5,7 @@ import type { Region } from '../../../src/features/raft/region.ts';
 import type { Done } from '../../../src/features/raft/region-ports.ts';
 import { CALM } from './conditions.ts';
 import { SimulatedGroup } from './simulated-group.ts';
-import { type NodeParts, type ReadMode, type Reply, type Request, TIMING } from './simulation-parts.ts';
+import { type NodeDeps, type ReadMode, type Reply, type Request, TIMING } from './simulation-parts.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 type Outcome = number | 'refused' | 'unknown';
@@ -667,7 +667,7 @@ export const STORIES = {
 
 export type StoryName = keyof typeof STORIES;
 
-export function tellStory(name: StoryName, parts: NodeParts): void {
+export function tellStory(name: StoryName, parts: NodeDeps): void {
   const group = new StoryGroup(new VirtualTime(1), { ...CALM }, parts);
   group.form();
   group.converge();

@@ -8,14 +8,14 @@ import type { SimulatedProcess } from './simulated-process.ts';
 import {
   type Answer,
   type Database,
-  type NodeParts,
+  type NodeDeps,
   type Request,
   SHARDS,
   STALE_MS,
   shardOfKey,
 } from './simulation-parts.ts';
 
-export const MODEL_PARTS: NodeParts = {
+export const MODEL_PARTS: NodeDeps = {
   script: 'raft:simulate',
   newDisk: () => new ModelDisk(),
   newDatabase: (process) => new ModelDatabase(process),

@@ -18,7 +18,7 @@ import type { SimulatedProcess } from './simulated-process.ts';
 import {
   type Answer,
   type Database,
-  type NodeParts,
+  type NodeDeps,
   type Reply,
   type Request,
   SHARDS,
@@ -29,7 +29,7 @@ import {
 // This process creates and discards thousands of nodes, so their memory must be released.
 giveBackPages();
 
-export const REAL_PARTS: NodeParts = {
+export const REAL_PARTS: NodeDeps = {
   script: 'raft:simulate-real',
   newDisk: () => new RealDisk(),
   newDatabase: (process) => new RealDatabase(process),

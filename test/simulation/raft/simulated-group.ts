@@ -8,7 +8,7 @@ import type { Conditions } from './conditions.ts';
 import { RaftInvariants } from './raft-invariants.ts';
 import { SimulatedNetwork } from './simulated-network.ts';
 import { SimulatedProcess } from './simulated-process.ts';
-import { type NodeParts, SHARDS, TIMING } from './simulation-parts.ts';
+import { type NodeDeps, SHARDS, TIMING } from './simulation-parts.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
 /** The group must make progress within this time. */
@@ -20,7 +20,7 @@ export const addressOf = (id: NodeId): NodeAddress => ({ host: 'n', port: id, ra
 export class SimulatedGroup {
   readonly time: VirtualTime;
   readonly conditions: Conditions;
-  readonly parts: NodeParts;
+  readonly parts: NodeDeps;
   readonly network = new SimulatedNetwork(this);
   readonly invariants = new RaftInvariants(this);
   /** The newest process of each node, indexed by id - 1. Removed nodes keep running. */
@@ -33,7 +33,7 @@ export class SimulatedGroup {
   /** Says which log entries no node can apply, also after a restart. */
   isBadEntry: (entry: LogEntry) => boolean = () => false;
 
-  constructor(time: VirtualTime, conditions: Conditions, parts: NodeParts) {
+  constructor(time: VirtualTime, conditions: Conditions, parts: NodeDeps) {
     this.time = time;
     this.conditions = conditions;
     this.parts = parts;

@@ -52,7 +52,7 @@ export interface Disk {
   afterCrash(process: SimulatedProcess): Disk;
 }
 
-export interface NodeParts {
+export interface NodeDeps {
   /** The npm script that runs seeds with these parts. */
   readonly script: string;
   newDisk(): Disk;

@@ -3,7 +3,7 @@ import { drawConditions } from './conditions.ts';
 import { SimulatedClients } from './simulated-clients.ts';
 import { causeFaults, endFaults } from './simulated-faults.ts';
 import { SimulatedGroup } from './simulated-group.ts';
-import { type NodeParts, SHARDS } from './simulation-parts.ts';
+import { type NodeDeps, SHARDS } from './simulation-parts.ts';
 import { VirtualTime } from './virtual-time.ts';
 
 const FAULTS_MS = 6000;
@@ -23,7 +23,7 @@ export class Coverage {
 }
 
 /** Throws on a violation. `trace` gets the log of the run in either case. */
-export function runSeed(seed: number, parts: NodeParts, coverage: Coverage, trace?: (line: string) => void): void {
+export function runSeed(seed: number, parts: NodeDeps, coverage: Coverage, trace?: (line: string) => void): void {
   const time = new VirtualTime(seed);
   const group = new SimulatedGroup(time, drawConditions(time), parts);
   const clients = new SimulatedClients(group);

@@ -21,7 +21,7 @@ import { SizeLogs } from '../../../src/engine/api/size-logs.ts';
 import { threadUsers } from '../../../src/engine/api/thread-users.ts';
 import type { BlockedClients } from '../../../src/engine/dispatch/blocked-clients.ts';
 import type { CommandTiming } from '../../../src/engine/dispatch/command-timing.ts';
-import { createWorker, type WorkerParts } from '../../../src/engine/dispatch/create-worker.ts';
+import { createWorker, type WorkerDeps } from '../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../src/engine/dispatch/dispatcher.ts';
 import type { Evictor } from '../../../src/engine/dispatch/evictor.ts';
 import type { Executor } from '../../../src/engine/dispatch/executor.ts';
@@ -78,7 +78,7 @@ export interface InProcessOptions {
   /** If true, commands run like journal records that are replayed at startup. */
   replays?: boolean;
   settings?: Record<string, string>;
-  otherSinks?: WorkerParts['otherSinks'];
+  otherSinks?: WorkerDeps['otherSinks'];
   /** Overrides parts of ServerControl, so that a test can observe the calls. */
   control?: Partial<ServerControl>;
 }
@@ -280,7 +280,7 @@ export class InProcess {
       wakeWorker() {},
       isOpen: () => false,
       byId: () => null,
-      noteAllChanges: () => {
+      markAllChanges: () => {
         access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
       },
     });
@@ -304,7 +304,7 @@ export class InProcess {
     );
     const replication = new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {});
     const slowLog = new SlowLog(createSlowLog());
-    const makeContext: WorkerParts['makeContext'] = (own) => ({
+    const makeContext: WorkerDeps['makeContext'] = (own) => ({
       placement: null,
       features: {},
       infoSections: infoSections(FEATURES.features, this.settings),

@@ -113,11 +113,11 @@ function useAndRelease(): void {
 }
 
 /** Starts measuring the wait at the first sleep of a round. */
-function noteWait(): void {
+function recordWait(): void {
   report.sleeps++;
   if (waitingSinceMs === 0) waitingSinceMs = performance.now();
 }
-function noteThrough(): void {
+function recordThrough(): void {
   if (waitingSinceMs === 0) return;
   report.longestWaitMs = Math.max(report.longestWaitMs, performance.now() - waitingSinceMs);
   waitingSinceMs = 0;
@@ -139,10 +139,10 @@ function runBlocking(): void {
     if ((report.rounds & 63) === 0 && performance.now() >= endMs) break;
     choose();
     while (!acquire()) {
-      noteWait();
+      recordWait();
       if (!bell.waitSync(job.lostMs)) throw new Error(`thread ${job.me}: lost wake-up after ${report.rounds} rounds`);
     }
-    noteThrough();
+    recordThrough();
     useAndRelease();
   }
   finish();
@@ -161,10 +161,10 @@ function runEvents(): void {
       if (!waiting) choose();
       waiting = !acquire();
       if (waiting) {
-        noteWait();
+        recordWait();
         return false;
       }
-      noteThrough();
+      recordThrough();
       useAndRelease();
     }
     if (performance.now() < endMs) return true;

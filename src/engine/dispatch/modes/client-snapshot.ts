@@ -14,9 +14,9 @@ import { isRangeError } from '../../../env/thrown.ts';
 import { CopyTooLargeError, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
-import { type Past, PastError, type PastTable } from '../../api/past.ts';
+import { type ReadView, ReadViewError, type ReadViewTable } from '../../api/read-view.ts';
 import type { LocalSlots } from '../../api/placement.ts';
-import type { ClientPasts } from './client-pasts.ts';
+import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
 import type { Operation } from '../../api/operation.ts';
 
@@ -27,14 +27,14 @@ const STEPS_AT_ONCE = 8;
 const VERSIONS_PER_STEP = 64;
 
 /** The data as it was when a client ran CLIENT SNAPSHOT ON. It ends early if it needs more than snapshot-memory or the data is loaded again. */
-export class ClientSnapshot implements Past {
+export class ClientSnapshot implements ReadView {
   readonly atMs: number;
   readonly owner = new CopyOwner();
   /** The slots that it may read, or null if it may read all. */
   readonly slots: LocalSlots | null;
   /** A large value is being copied, and the client's command waits. */
   isCopying = false;
-  private readonly pasts: ClientPasts;
+  private readonly readViews: ClientViews;
   private readonly versions: readonly ShardVersions[];
   private readonly epoch: number;
   /** Its reader in each shard, or 0 if another node serves the shard or the snapshot has closed. */
@@ -44,11 +44,11 @@ export class ClientSnapshot implements Past {
   private isClosed = false;
 
   /** Begins the snapshot. The latches of `shards` must be held. */
-  constructor(pasts: ClientPasts, shards: readonly number[], atMs: number, limitBytes: number) {
-    const { versions, spaces } = pasts.access;
-    this.pasts = pasts;
+  constructor(readViews: ClientViews, shards: readonly number[], atMs: number, limitBytes: number) {
+    const { versions, spaces } = readViews.access;
+    this.readViews = readViews;
     this.atMs = atMs;
-    this.slots = pasts.executor.ctx.placement?.localSlots() ?? null;
+    this.slots = readViews.executor.ctx.placement?.localSlots() ?? null;
     this.versions = versions;
     this.epoch = Math.max(...versions.map((shard) => shard.lastEpoch)) + 1;
     this.readers = versions.map(() => 0);
@@ -66,7 +66,7 @@ export class ClientSnapshot implements Past {
   }
 
   private view(shard: number): VersionView {
-    if (this.hasEndedIn(shard)) throw new PastError(ENDED);
+    if (this.hasEndedIn(shard)) throw new ReadViewError(ENDED);
     return new VersionView(this.versions[shard].blocks, this.epoch);
   }
 
@@ -74,7 +74,7 @@ export class ClientSnapshot implements Past {
     return this.hasEndedIn(shard) || this.versions[shard].hasChanged(hash, this.epoch);
   }
 
-  table(shard: number, db: number): PastTable {
+  table(shard: number, db: number): ReadViewTable {
     const walk = new TableWalk(this.view(shard));
     walk.start(this.roots[shard][db]);
     return { walk, keys: new ViewedEntry(this.view(shard)) };
@@ -88,13 +88,13 @@ export class ClientSnapshot implements Past {
   }
 
   find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
-    const { pasts } = this;
-    if (!this.isMarked(shard, hash) || pasts.executor.versioned.writable.has(hash))
-      return pasts.findUnchanged(ctx, shard, db, hash, key);
+    const { readViews } = this;
+    if (!this.isMarked(shard, hash) || readViews.executor.versioned.writable.has(hash))
+      return readViews.findUnchanged(ctx, shard, db, hash, key);
     const copy = this.beginCopy(shard, db, hash, key);
     if (copy !== null) while (!this.step(copy, db, key));
-    if (this.isClosed) throw new PastError(ENDED);
-    return pasts.showCopy(ctx, shard, pasts.copies.find(this.owner, db, key));
+    if (this.isClosed) throw new ReadViewError(ENDED);
+    return readViews.showCopy(ctx, shard, readViews.copies.find(this.owner, db, key));
   }
 
   /** Copies the old value before a command that names the key. Returns false if it is large; the command must then wait while `isCopying`. */
@@ -104,13 +104,13 @@ export class ClientSnapshot implements Past {
     if (copy === null) return true;
     for (let i = 0; i < STEPS_AT_ONCE; i++) if (this.step(copy, db, key)) return true;
     this.isCopying = this.owner.isPreparing = true;
-    this.pasts.cleanup.addInUnit(this.copyRest(copy, shard, db, Buffer.from(key)));
+    this.readViews.cleanup.addInUnit(this.copyRest(copy, shard, db, Buffer.from(key)));
     return false;
   }
 
   /** Starts to copy the key's old value. Returns null if there is a copy already, or if the key did not exist. */
   private beginCopy(shard: number, db: number, hash: number, key: Buffer): ValueCopy | null {
-    const { copies } = this.pasts;
+    const { copies } = this.readViews;
     if (copies.find(this.owner, db, key) !== 0) return null;
     const { walk, keys } = this.table(shard, db);
     walk.onlyBucket(walk.bucketOf(hash));
@@ -131,7 +131,7 @@ export class ClientSnapshot implements Past {
         release?.();
       }
       copy.build();
-      if (copy.isRead) this.pasts.copies.add(this.owner, db, key, copy.value);
+      if (copy.isRead) this.readViews.copies.add(this.owner, db, key, copy.value);
       return copy.isRead;
     } catch (error) {
       // A RangeError means that no buffer of that size could be allocated.
@@ -143,11 +143,11 @@ export class ClientSnapshot implements Past {
   }
 
   private *copyRest(copy: ValueCopy, shard: number, db: number, key: Buffer): CleanupSteps {
-    const { pasts } = this;
-    const latch = pasts.access.latches[shard];
+    const { readViews } = this;
+    const latch = readViews.access.latches[shard];
     const release = (): void => latch.release();
-    pasts.trimCopies();
-    yield* pasts.freeDropped();
+    readViews.trimCopies();
+    yield* readViews.freeDropped();
     for (;;) {
       while (!latchFor(latch)) yield false;
       if (this.hasEndedIn(shard)) {
@@ -159,13 +159,13 @@ export class ClientSnapshot implements Past {
       yield true;
     }
     this.isCopying = false;
-    pasts.wake();
+    readViews.wake();
   }
 
   close(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    const { access, cleanup } = this.pasts;
+    const { access, cleanup } = this.readViews;
     for (const [shard, latch] of access.latches.entries()) {
       // If this thread holds the latch, a command may be reading old blocks.
       const isFree = latch.tryAcquire();
@@ -173,7 +173,7 @@ export class ClientSnapshot implements Past {
       if (isFree) latch.release();
       if (!isDone) cleanup.addInUnit(this.endLater(shard));
     }
-    this.pasts.forget(this, this.owner);
+    this.readViews.forget(this, this.owner);
   }
 
   /** Ends the snapshot in a latched shard. Returns true if there are more old versions to free. */
@@ -185,7 +185,7 @@ export class ClientSnapshot implements Past {
   }
 
   private *endLater(shard: number): CleanupSteps {
-    const latch = this.pasts.access.latches[shard];
+    const latch = this.readViews.access.latches[shard];
     for (let hasMore = true; hasMore; yield true) {
       while (!latchFor(latch)) yield false;
       hasMore = this.endIn(shard);

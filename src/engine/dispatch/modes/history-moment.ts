@@ -8,8 +8,8 @@ import type { LooseValue } from '../../../storage/keyspace/value-copy.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { RdbReader } from '../../../storage/types/rdb-reader.ts';
 import { NO_KEY, type OldValue, valueInHistory } from '../../api/key-history.ts';
-import { type Past, PastError } from '../../api/past.ts';
-import type { ClientPasts } from './client-pasts.ts';
+import { type ReadView, ReadViewError } from '../../api/read-view.ts';
+import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
 import type { Operation } from '../../api/operation.ts';
 
@@ -19,32 +19,32 @@ const NO_VALUE = 'NOHISTORY The value that the key had at that time was not kept
 const NO_LISTS = 'NOHISTORY Keys cannot be listed or counted after CLIENT SNAPSHOT AT';
 
 /**
- * The data at the unix time `atMs`. Throws PastError for a key whose history does not reach back, and for listing keys.
+ * The data at the unix time `atMs`. Throws ReadViewError for a key whose history does not reach back, and for listing keys.
  */
-export class HistoryMoment implements Past {
+export class HistoryMoment implements ReadView {
   readonly atMs: number;
-  private readonly pasts: ClientPasts;
+  private readonly readViews: ClientViews;
   private readonly owner = new CopyOwner();
 
-  constructor(pasts: ClientPasts, atMs: number) {
-    this.pasts = pasts;
+  constructor(readViews: ClientViews, atMs: number) {
+    this.readViews = readViews;
     this.atMs = atMs;
   }
 
   find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
-    const { pasts, owner } = this;
-    const { rules } = pasts.executor.ctx.versions!;
-    if (rules === null || rules.keepMs(db, key, 0, key.length) === 0) throw new PastError(NO_RULE);
-    const { f64 } = pasts.access.headers[shard];
+    const { readViews, owner } = this;
+    const { rules } = readViews.executor.ctx.versions!;
+    if (rules === null || rules.keepMs(db, key, 0, key.length) === 0) throw new ReadViewError(NO_RULE);
+    const { f64 } = readViews.access.headers[shard];
     const nowMs = f64[SHARD_F64.newestMs];
-    if (!rules.reaches(db, key, this.atMs, nowMs, f64[SHARD_F64.setBackToMs])) throw new PastError(TOO_EARLY);
+    if (!rules.reaches(db, key, this.atMs, nowMs, f64[SHARD_F64.setBackToMs])) throw new ReadViewError(TOO_EARLY);
     const old = valueInHistory(ctx, ctx.spaces[shard], db, key, this.atMs);
-    if (old === null) return pasts.findUnchanged(ctx, shard, db, hash, key);
+    if (old === null) return readViews.findUnchanged(ctx, shard, db, hash, key);
     if (old.type === NO_KEY.type || (old.expires >= 0 && old.expires <= this.atMs))
-      return pasts.showCopy(ctx, shard, 0);
-    const { copies } = pasts;
+      return readViews.showCopy(ctx, shard, 0);
+    const { copies } = readViews;
     const entry = copies.find(owner, db, key) || copies.add(owner, db, key, this.restore(old, ctx.spaces[shard].clock));
-    return pasts.showCopy(ctx, shard, entry);
+    return readViews.showCopy(ctx, shard, entry);
   }
 
   /** Rebuilds a value from its history entry. Clients can write to a history, so its entries are checked as RESTORE checks them. */
@@ -52,17 +52,17 @@ export class HistoryMoment implements Past {
     const bytes = Buffer.from(old.value, 'latin1');
     const facts = { expiry: Math.max(old.expires, -1), clock, isRaw: false };
     if (old.type === typeName(TYPE_STRING)) return { ...facts, type: TYPE_STRING, text: bytes, root: 0, encoding: 0 };
-    if (!isPayload(bytes, 0, bytes.length)) throw new PastError(NO_VALUE);
-    const reader = new RdbValueReader(this.pasts.copies.builder);
+    if (!isPayload(bytes, 0, bytes.length)) throw new ReadViewError(NO_VALUE);
+    const reader = new RdbValueReader(this.readViews.copies.builder);
     reader.keepsForm = true;
     const from = new RdbReader(bytes, 1, bytes.length - PAYLOAD_TAIL_BYTES);
     if (reader.read(payloadType(bytes, 0, bytes.length), from) !== READ.ok || reader.root === 0)
-      throw new PastError(NO_VALUE);
+      throw new ReadViewError(NO_VALUE);
     return { ...facts, type: reader.type, text: null, root: reader.root, encoding: reader.encoding };
   }
 
   table(): never {
-    throw new PastError(NO_LISTS);
+    throw new ReadViewError(NO_LISTS);
   }
 
   hasChanged(): boolean {
@@ -70,6 +70,6 @@ export class HistoryMoment implements Past {
   }
 
   close(): void {
-    this.pasts.forget(this, this.owner);
+    this.readViews.forget(this, this.owner);
   }
 }

@@ -1,8 +1,8 @@
 /**
  * Copies of old values, in a keyspace of one thread, where the ordinary handlers read them. It is a cache: a copy can be made again while
- * its past is open.
+ * its view is open.
  *
- * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its past waits.
+ * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its view waits.
  */
 import { Arena, createArenaIn } from '../../../../native-free-shm/arena.ts';
 import { hashOfHandle } from '../../../../native-free-shm/copy-on-write-store.ts';
@@ -17,7 +17,7 @@ const OVERHEAD_BYTES = 256;
 const MEMORY_SAMPLES = 16;
 const STEPS_TO_FREE_TABLE = 1024;
 
-/** The copies of one past. */
+/** The copies of one view. */
 export class CopyOwner {
   /** The copies, by database and key. */
   readonly copies = new Map<string, Copy>();

@@ -19,7 +19,7 @@ import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, refuseByFlags } from '../gate.ts';
 import { flagsWithScript } from '../script-flags.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
-import type { ClientPasts } from './client-pasts.ts';
+import type { ClientViews } from './client-views.ts';
 import { ClientSnapshot, ENDED } from './client-snapshot.ts';
 import { OnceRecord } from './once-record.ts';
 import { hasUnnamedKeys, ONLY_IN_EXEC, UNNAMED_KEYS } from './versioned-commands.ts';
@@ -51,7 +51,7 @@ export class SessionModes {
   private readonly ctx: CommandContext;
   private readonly atomicBatch: AtomicBatch;
   private readonly facts: GateFacts;
-  private readonly pasts: ClientPasts;
+  private readonly readViews: ClientViews;
   private spareBytes = SPARE_BYTES;
   // These fields describe the running request.
   private session!: Session;
@@ -62,12 +62,12 @@ export class SessionModes {
   /** It is an EXEC that writes, which is the end of its snapshot. */
   private commits = false;
 
-  constructor(parts: { executor: Executor; atomicBatch: AtomicBatch; facts: GateFacts; pasts: ClientPasts }) {
+  constructor(parts: { executor: Executor; atomicBatch: AtomicBatch; facts: GateFacts; readViews: ClientViews }) {
     this.executor = parts.executor;
     this.ctx = parts.executor.ctx;
     this.atomicBatch = parts.atomicBatch;
     this.facts = parts.facts;
-    this.pasts = parts.pasts;
+    this.readViews = parts.readViews;
   }
 
   /** Works like Transactions.run for a command with `usesKeys`. */
@@ -102,7 +102,7 @@ export class SessionModes {
     this.session = session;
     this.command = command;
     this.args = args;
-    this.commits = args === null && session.past !== null && this.commands().some((one) => this.mayWrite(...one));
+    this.commits = args === null && session.readView !== null && this.commands().some((one) => this.mayWrite(...one));
     this.once = session.onceNumber > 0 ? new OnceRecord(this.ctx, session, this.commands()) : null;
     if (this.once !== null) this.atomicBatch.collectShard(this.once.ks.shard);
   }
@@ -110,13 +110,13 @@ export class SessionModes {
   /** Works like AtomicBatch.latchCollected. It also returns BUSY while a large old value is copied. */
   latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
     const { atomicBatch, executor, once } = this;
-    const snapshot = this.session.past instanceof ClientSnapshot ? this.session.past : null;
+    const snapshot = this.session.readView instanceof ClientSnapshot ? this.session.readView : null;
     // The record is a write, even if the request only reads.
     if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, executor.gateBits))) {
       if (priority) executor.latching.leavePriority();
       return BUSY;
     }
-    this.pasts.trimCopies();
+    this.readViews.trimCopies();
     const outcome = atomicBatch.latchCollected(reply, writes || once !== null, waits, priority);
     if (outcome === DONE && atomicBatch.hasLocks && this.needsLockedKey()) return atomicBatch.waitForLocks();
     if (outcome !== DONE || snapshot === null || this.prepare(snapshot)) return outcome;
@@ -142,9 +142,9 @@ export class SessionModes {
   /** Writes the reply and returns true if the request must not run. The latches must be held. */
   answers(reply: ReplyWriter): boolean {
     const { session, executor } = this;
-    const answer = this.answerOnce(reply.resp) ?? this.refuseInPast();
+    const answer = this.answerOnce(reply.resp) ?? this.refuseInView();
     if (answer === null) {
-      executor.versioned.past = session.past;
+      executor.versioned.readView = session.readView;
       executor.versioned.writable.clear();
       return false;
     }
@@ -167,14 +167,14 @@ export class SessionModes {
     return refusal ?? once.answer(resp, facts.overMemory());
   }
 
-  private refuseInPast(): string | null {
-    const { past, tracking } = this.session;
-    if (past === null) return null;
+  private refuseInView(): string | null {
+    const { readView, tracking } = this.session;
+    if (readView === null) return null;
     // A cache would keep an old value whose invalidation has passed.
     if (tracking !== null) return NO_TRACKING;
-    if (!(past instanceof ClientSnapshot)) return this.commits || this.command.isWrite ? HISTORY_IS_FIXED : null;
+    if (!(readView instanceof ClientSnapshot)) return this.commits || this.command.isWrite ? HISTORY_IS_FIXED : null;
     if (this.command.isWrite) return ONLY_IN_EXEC;
-    if (!this.commits) return past.hasEnded() ? ENDED : null;
+    if (!this.commits) return readView.hasEnded() ? ENDED : null;
     return this.commands().some(([command, args]) => command.isWrite && hasUnnamedKeys(command, args))
       ? UNNAMED_KEYS
       : null;
@@ -183,7 +183,7 @@ export class SessionModes {
   /** Returns true if a key that EXEC writes has changed since the snapshot: the first committer wins. Call it after `answers`. */
   hasConflict(): boolean {
     if (!this.commits) return false;
-    const snapshot = this.session.past as ClientSnapshot;
+    const snapshot = this.session.readView as ClientSnapshot;
     const { writable } = this.executor.versioned;
     const isFirst: KeyVisitor = (shard, db, hash, key, isWritten) => {
       if (!isWritten) return true;
@@ -213,7 +213,7 @@ export class SessionModes {
 
   /** Closes the snapshot after an EXEC that writes. Call it when EXEC has released its latches. */
   endTransaction(): void {
-    if (this.commits) this.session.closePast();
+    if (this.commits) this.session.closeView();
   }
 
   // ---- the commands and keys of the request

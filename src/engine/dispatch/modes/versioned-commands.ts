@@ -1,5 +1,5 @@
 /**
- * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the past of its connection. Each executor has one
+ * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the view of its connection. Each executor has one
  * object, which runs under the latches.
  */
 
@@ -10,7 +10,7 @@ import type { CommandContext } from '../../api/command-context.ts';
 import { keysWithSpecs } from '../../api/command-keys.ts';
 import type { HistoryEntry } from '../../api/key-history.ts';
 import type { KeyVersions } from '../../api/key-versions.ts';
-import { type Past, PastError } from '../../api/past.ts';
+import { type ReadView, ReadViewError } from '../../api/read-view.ts';
 import { FLAG, type KeySpec } from '../../api/spec.ts';
 import type { Executor } from '../executor.ts';
 
@@ -22,9 +22,9 @@ const isOnlyRead = (spec: KeySpec): boolean => spec.flags.includes('RO');
 
 /** Wraps the handlers of data commands while snapshots or histories are in use. */
 export class VersionedCommands {
-  /** The past that the commands of the running atomic batch read, or null for the present. */
-  past: Past | null = null;
-  /** Hashes of the keys that the batch may write. They have not changed since `past`, so it reads them in the present. */
+  /** The view that the commands of the running atomic batch read, or null for the present. */
+  readView: ReadView | null = null;
+  /** Hashes of the keys that the batch may write. They have not changed since `readView`, so it reads them in the present. */
   readonly writable = new Set<number>();
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -37,15 +37,15 @@ export class VersionedCommands {
   }
 
   run(command: Command, args: Args, reply: ReplyWriter): void {
-    const { ctx, past } = this;
+    const { ctx, readView } = this;
     if (command.isWrite) {
-      const refusal = past === null ? null : this.refuseWrite(command, args);
+      const refusal = readView === null ? null : this.refuseWrite(command, args);
       return refusal === null ? this.write(command, args, reply) : reply.error(refusal);
     }
-    if (past !== null && (command.flagBits & FLAG.readonly) !== 0 && !this.isWritable(command, args))
-      return this.readPast(past, command, args, reply);
+    if (readView !== null && (command.flagBits & FLAG.readonly) !== 0 && !this.isWritable(command, args))
+      return this.readFromView(readView, command, args, reply);
     command.run!(ctx, args, reply);
-    if (ctx.dirty > 0) this.noteKeys(this.executor.router.keysOf(command, args));
+    if (ctx.dirty > 0) this.markKeys(this.executor.router.keysOf(command, args));
   }
 
   private write(command: Command, args: Args, reply: ReplyWriter): void {
@@ -56,7 +56,7 @@ export class VersionedCommands {
     command.run!(ctx, args, reply);
     const isRecorded = ctx.dirty > 0 || ctx.hasExplicitEffects;
     // Some changes have no record, such as the time when a consumer was last seen.
-    if (isRecorded || executor.mutations() !== mutations) this.noteKeys(keys);
+    if (isRecorded || executor.mutations() !== mutations) this.markKeys(keys);
     if (isRecorded && entries !== null) for (const entry of entries) versions.keep(entry);
   }
 
@@ -75,14 +75,14 @@ export class VersionedCommands {
   }
 
   /** Notes that the first `keys` key arguments have changed. A command without keys may have changed any. */
-  private noteKeys(keys: number): void {
+  private markKeys(keys: number): void {
     const { ctx } = this;
     const { shards } = this.versions;
-    if (keys <= 0) for (let i = 0; i < ctx.heldCount; i++) shards[ctx.held[i]].noteAllKeys();
+    if (keys <= 0) for (let i = 0; i < ctx.heldCount; i++) shards[ctx.held[i]].markAllKeys();
     for (let i = 0; i < keys; i++) {
       const arg = this.executor.router.keyArgs[i];
       // The command of a blocked client runs with only some of its shards.
-      if (ctx.holds(ctx.shardOfArg[arg])) shards[ctx.shardOfArg[arg]].noteKey(ctx.hashes[arg]);
+      if (ctx.holds(ctx.shardOfArg[arg])) shards[ctx.shardOfArg[arg]].markKey(ctx.hashes[arg]);
     }
   }
 
@@ -120,22 +120,22 @@ export class VersionedCommands {
     return hasUnnamedKeys(command, args) ? UNNAMED_KEYS : UNDECLARED_KEY;
   }
 
-  private readPast(past: Past, command: Command, args: Args, reply: ReplyWriter): void {
+  private readFromView(readView: ReadView, command: Command, args: Args, reply: ReplyWriter): void {
     const { ctx } = this;
     const { nowMs } = ctx;
     const start = reply.pos;
     const { pinned } = ctx.large;
-    ctx.past = past;
-    ctx.nowMs = past.atMs;
+    ctx.readView = readView;
+    ctx.nowMs = readView.atMs;
     try {
-      (command.spec.runInPast ?? command.run!)(ctx, args, reply);
+      (command.spec.runInView ?? command.run!)(ctx, args, reply);
     } catch (error) {
-      if (!(error instanceof PastError)) throw error;
+      if (!(error instanceof ReadViewError)) throw error;
       ctx.large.dropReplies(pinned);
       reply.rewind(start);
       reply.error(error.message);
     } finally {
-      ctx.past = null;
+      ctx.readView = null;
       ctx.nowMs = nowMs;
       ctx.ks = ctx.spaces[ctx.held[0]];
     }

@@ -5,7 +5,7 @@ import type { BusEvent, BusOutput, BusSettings, ClusterConfig, LocalFacts } from
 import { restoreConfig } from './bus-view.ts';
 import { runElection } from './elections.ts';
 import { suspectIfSilent, updateClusterState } from './failure-detection.ts';
-import { noteOffset, onPacket } from './incoming-packets.ts';
+import { recordOffset, onPacket } from './incoming-packets.ts';
 import { sameAddress } from './known-node.ts';
 import { answerOwedPings, onLinkDown, onLinkUp, sendExtraPing, tendLink } from './link-upkeep.ts';
 import { isCatchingUp, onPaused, tendManualFailover } from './manual-failover.ts';
@@ -92,7 +92,7 @@ function tick(state: BusState, facts: LocalFacts): void {
   const wasStuck = state.facts.isStuck;
   state.facts = facts;
   if (wasStuck) answerOwedPings(state);
-  if (noteOffset(state, state.myself, facts.offset)) sendNews(state);
+  if (recordOffset(state, state.myself, facts.offset)) sendNews(state);
   tendPeers(state);
   sendExtraPing(state);
   endBans(state);

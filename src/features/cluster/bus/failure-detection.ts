@@ -22,7 +22,7 @@ export function suspectIfSilent(state: BusState, node: KnownNode, heardUntil: nu
 }
 
 /** Records or withdraws a master's report that it cannot reach `node`. A report may make the node count as failed. */
-export function noteReport(state: BusState, node: KnownNode, reporter: KnownNode, isReachable: boolean): void {
+export function recordReport(state: BusState, node: KnownNode, reporter: KnownNode, isReachable: boolean): void {
   if (isReachable) {
     if (countReports(state, node) > 0) node.reports.delete(reporter);
     return;
@@ -64,7 +64,7 @@ export function markFailed(state: BusState, node: KnownNode): void {
 }
 
 /** Ends the wait for a pong, and clears the node's health. A failed voter stays failed for two node timeouts. */
-export function notePong(state: BusState, node: KnownNode): void {
+export function recordPong(state: BusState, node: KnownNode): void {
   node.pongAt = state.now;
   node.awaitedSince = NEVER;
   node.isUnconfirmed = false;

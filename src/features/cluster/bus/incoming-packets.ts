@@ -1,10 +1,10 @@
 /** Finds the sender of a packet, and passes the packet to the part that it concerns. */
 import type { BusState } from './bus-state.ts';
 import { onVote, onVoteRequest } from './elections.ts';
-import { notePong, onFailPacket } from './failure-detection.ts';
+import { recordPong, onFailPacket } from './failure-detection.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
 import { answerPing, bindAccepted, closeLink } from './link-upkeep.ts';
-import { noteFinalOffset, onPauseRequest } from './manual-failover.ts';
+import { recordFinalOffset, onPauseRequest } from './manual-failover.ts';
 import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, onStrangerMeet } from './membership.ts';
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';
@@ -32,8 +32,8 @@ function onMemberPacket(state: BusState, sender: KnownNode, link: Link, packet: 
   if (link.node === null) bindAccepted(state, link, sender);
   sender.packetAt = state.now;
   state.seeEpoch(header.currentEpoch);
-  noteOffset(state, sender, header.offset);
-  noteFinalOffset(state, sender, header);
+  recordOffset(state, sender, header.offset);
+  recordFinalOffset(state, sender, header);
   switch (packet.type) {
     case 'ping':
     case 'pong':
@@ -61,7 +61,7 @@ function onMemberPacket(state: BusState, sender: KnownNode, link: Link, packet: 
 
 function onHeartbeat(state: BusState, sender: KnownNode, link: Link, packet: Heartbeat): void {
   const isAnswer = link === sender.dialled && packet.type === 'pong';
-  if (isAnswer) notePong(state, sender);
+  if (isAnswer) recordPong(state, sender);
   if (link === sender.accepted) moveTo(state, sender, addressOf(packet.header, link));
   // Gossip comes first, because it may name the sender's master.
   for (const entry of packet.gossip) learnGossip(state, sender, entry);
@@ -70,7 +70,7 @@ function onHeartbeat(state: BusState, sender: KnownNode, link: Link, packet: Hea
 }
 
 /** Stores a node's offset. Returns true if a replica has reached or left offset 0, where it has no data and clients are not sent to it. */
-export function noteOffset(state: BusState, node: KnownNode, offset: number): boolean {
+export function recordOffset(state: BusState, node: KnownNode, offset: number): boolean {
   const isNews = !node.isMaster && (offset === 0) !== (node.offset === 0);
   state.needsView ||= isNews;
   node.offset = offset;

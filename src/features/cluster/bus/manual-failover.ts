@@ -16,7 +16,7 @@ export function startManualFailover(state: BusState, master: KnownNode, isForced
 }
 
 /** Stores the offset that this replica must reach, if the header is from its paused master. The offset only rises. */
-export function noteFinalOffset(state: BusState, sender: KnownNode, { isPaused, offset }: Header): void {
+export function recordFinalOffset(state: BusState, sender: KnownNode, { isPaused, offset }: Header): void {
   const attempt = state.manualFailover;
   if (attempt === null || !isPaused || sender !== state.myself.master || offset <= (attempt.offset ?? -1)) return;
   attempt.offset = offset;

@@ -1,6 +1,6 @@
 /** How nodes join, change their address and leave. */
 import type { BusState } from './bus-state.ts';
-import { noteReport } from './failure-detection.ts';
+import { recordReport } from './failure-detection.ts';
 import { KnownNode, type Link, NEVER, NO_ADDRESS, sameAddress } from './known-node.ts';
 import { closeLink, dial } from './link-upkeep.ts';
 import { type Address, FLAG, type Gossip, type Header, type Heartbeat } from './packet.ts';
@@ -151,7 +151,7 @@ export function learnGossip(state: BusState, sender: KnownNode, entry: Gossip): 
     return addPeer(state, added);
   }
   const isReachable = (entry.flags & (FLAG.suspected | FLAG.failed)) === 0;
-  if (sender.isMaster) noteReport(state, node, sender, isReachable);
+  if (sender.isMaster) recordReport(state, node, sender, isReachable);
   if (!isReachable) return;
   if (node.health === 'ok') adoptPong(state, node, 1000 * entry.pongReceived + state.clockLead);
   else if (hasAddress && !node.dialled?.isUp) moveTo(state, node, entry.address);

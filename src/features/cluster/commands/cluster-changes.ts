@@ -6,11 +6,11 @@ import type { Session } from '../../../engine/api/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
-import { BUS_PORT_DISTANCE, type BusOrder, MAX_EPOCH } from '../bus-orders.ts';
+import { BUS_PORT_DISTANCE, type BusRequest, MAX_EPOCH } from '../bus-requests.ts';
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 
 /** Returns the order, or an error. */
-export type OrderParser = (args: Args, session: Session) => BusOrder | string;
+export type OrderParser = (args: Args, session: Session) => BusRequest | string;
 
 const LONGEST_WORD = 256;
 

@@ -144,6 +144,6 @@ export const CLUSTERSCAN = commandFamily('cluster')(
     shardChoice: (_args, spaces) => (spaces[0].slots === null ? SHARD_CHOICE.keys : SHARD_CHOICE.all),
     runsOnClientThread: true,
     run: clusterScan,
-    runInPast: (_ctx, _args, reply) => reply.error(NOT_IN_SNAPSHOT),
+    runInView: (_ctx, _args, reply) => reply.error(NOT_IN_SNAPSHOT),
   },
 );

@@ -7,7 +7,7 @@ import { isLoopback } from '../../../env/addresses.ts';
 import type { BusSettings } from '../bus/bus-types.ts';
 import type { Address } from '../bus/packet.ts';
 import { isPlainName } from '../bus/packet.ts';
-import { BUS_PORT_DISTANCE } from '../bus-orders.ts';
+import { BUS_PORT_DISTANCE } from '../bus-requests.ts';
 
 const MAX_PORT = 65535;
 /** cluster-announce-ip takes any text. This much of it fits into a packet and a line of nodes.conf. */

@@ -83,14 +83,14 @@ export class BusSockets {
     const link = --this.lastAccepted;
     strangers.add(link);
     this.add(link, this.transport.accept(socket));
-    this.noteUp(link);
+    this.recordUp(link);
   }
 
   dial(link: LinkId, ip: string, port: number): void {
     if (ip === '' || !isPort(port)) return void setImmediate(() => this.owner.handle({ type: 'link-down', link }));
     const socket = this.transport.connect(ip, port);
     this.add(link, socket);
-    socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => this.noteUp(link));
+    socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => this.recordUp(link));
   }
 
   private add(link: LinkId, socket: Socket): void {
@@ -102,7 +102,7 @@ export class BusSockets {
     this.links.set(link, connection);
   }
 
-  private noteUp(link: LinkId): void {
+  private recordUp(link: LinkId): void {
     const connection = this.links.get(link);
     if (connection === undefined) return;
     const { remoteAddress: remoteIp, localAddress: localIp } = connection.socket;

@@ -18,7 +18,7 @@ import { openTopology, type SlotRange, type TopologyTable } from '../../../stora
 import { databaseWithKeys, slotsWithKeys } from '../../nodes/held-slots.ts';
 import type { BusReply, BusView, ClusterConfig } from '../bus/bus-types.ts';
 import { rangesOf, subtract } from '../bus/slot-ranges.ts';
-import type { BusOrder } from '../bus-orders.ts';
+import type { BusRequest } from '../bus-requests.ts';
 import { busTopology } from '../bus-topology.ts';
 import { SlotTable } from '../redirects/slot-table.ts';
 import { SlotMigrations } from '../slot-migration/slot-migrations.ts';
@@ -131,12 +131,12 @@ export class ClusterMember {
   // ---- commands
 
   /** Runs one order. Resolves when the change is on disk and the workers see it. */
-  async command(order: BusOrder): Promise<BusReply> {
+  async command(order: BusRequest): Promise<BusReply> {
     return (await this.run([order]))[0];
   }
 
   /** Runs the commands of a client, of which an EXEC can bring several. Returns their replies as RESP in latin1. */
-  async answer(orders: readonly BusOrder[]): Promise<string[]> {
+  async answer(orders: readonly BusRequest[]): Promise<string[]> {
     const isRefused = orders.map((order) => 'slot' in order && this.migrations.isMoving(order.slot));
     const replies = (await this.run(orders.filter((_, i) => !isRefused[i]))).values();
     return isRefused.map((refused) => respOf(refused ? SLOT_MOVES : replies.next().value!));
@@ -148,7 +148,7 @@ export class ClusterMember {
     if (this.requests > 0) await this.command({ name: 'saveconfig' });
   }
 
-  private async run(orders: readonly BusOrder[]): Promise<BusReply[]> {
+  private async run(orders: readonly BusRequest[]): Promise<BusReply[]> {
     const { access } = this.acceptor;
     await this.started.promise;
     if (orders.some(dependsOnKeys)) await this.effects.keysDropped;

@@ -4,7 +4,7 @@ import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import type { PackedNodes } from '../../../storage/keyspace/slot-text.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusCommand, BusOutput, BusView, ClusterConfig, LocalOutput } from '../bus/bus-types.ts';
-import type { LinkOrder } from '../bus-orders.ts';
+import type { LinkRequest } from '../bus-requests.ts';
 
 export interface ClusterThreadData {
   readonly memory: ProcessMemory;
@@ -16,7 +16,7 @@ export interface ClusterThreadData {
 
 export interface NumberedCommand {
   readonly request: number;
-  readonly command: BusCommand | LinkOrder;
+  readonly command: BusCommand | LinkRequest;
 }
 
 export type ToClusterThread =

@@ -11,7 +11,7 @@ import { peerOfLink, viewOf } from '../bus/bus-view.ts';
 import type { Publication } from '../bus/packet.ts';
 import { subtract, union } from '../bus/slot-ranges.ts';
 import { BusMessages } from '../bus-messages.ts';
-import type { LinkOrder } from '../bus-orders.ts';
+import type { LinkRequest } from '../bus-requests.ts';
 import { type BusStats, BusStatus } from '../bus-status.ts';
 import { SlotTable } from '../redirects/slot-table.ts';
 import { busPort, busSettings, checkedAddress } from './bus-settings.ts';
@@ -84,7 +84,7 @@ export class ClusterThread implements SocketOwner {
   private start(): void {
     const { nodes } = viewOf(this.state);
     this.isRunning = true;
-    this.watch.noteMaster(nodes[0].master, nodes);
+    this.watch.recordMaster(nodes[0].master, nodes);
     this.settings.onChange(() => {
       this.sockets.renewTransport();
       this.handle({ type: 'settings', settings: busSettings(this.settings, this.port) });
@@ -141,7 +141,7 @@ export class ClusterThread implements SocketOwner {
     this.post({ type: 'reply', request, reply: { error } });
   }
 
-  private disturbLinks(order: LinkOrder): BusReply {
+  private disturbLinks(order: LinkRequest): BusReply {
     if (order.name === 'drop-packets') {
       this.sockets.droppedType = order.type;
       return { status: 'OK' };
@@ -176,7 +176,7 @@ export class ClusterThread implements SocketOwner {
         return this.post({ type: 'view', view: packNodes(output.view), held: this.holdChangedSlots(output.view) });
       case 'follow':
       case 'promote':
-        this.watch.noteMaster(output.type === 'follow' ? output.node : null, viewOf(this.state).nodes);
+        this.watch.recordMaster(output.type === 'follow' ? output.node : null, viewOf(this.state).nodes);
     }
     this.post(output);
   }

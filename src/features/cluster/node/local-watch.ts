@@ -41,7 +41,7 @@ export class LocalWatch {
   }
 
   /** Notes that the core has chosen a master, or none. */
-  noteMaster(master: string | null, nodes: readonly NodeRecord[]): void {
+  recordMaster(master: string | null, nodes: readonly NodeRecord[]): void {
     const next = nodes.find(({ id }) => id === master);
     const moves = next !== undefined && (this.move !== null || (this.group ?? next.groupId) !== next.groupId);
     this.move = moves ? { address: replicationAddress(this.settings, next), history: this.stream.id } : null;

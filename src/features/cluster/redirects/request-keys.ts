@@ -44,10 +44,10 @@ export class RequestKeys {
     this.slot = NO_SLOT;
     this.crossesSlots = false;
     this.hasOnlyChannels = true;
-    this.visitRequest(session, command, args, this.noteSlot);
+    this.visitRequest(session, command, args, this.recordSlot);
   }
 
-  private readonly noteSlot: Visitor = (buf, start, end, command) => {
+  private readonly recordSlot: Visitor = (buf, start, end, command) => {
     this.hasOnlyChannels &&= namesChannels(command);
     const slot = slotOf(buf, start, end);
     if (this.slot === NO_SLOT) this.slot = slot;

@@ -95,8 +95,8 @@ export class SlotGate {
     if (namesChannels(command)) return this.admitChannels(session, slot);
     const verdict =
       this.free[slot] === FREE_ALL ? RUN : this.admitSlot(session, command, slot, flagsOf(session, command, args));
-    const { past } = session;
-    if (verdict === REDIRECT || !(past instanceof ClientSnapshot) || past.slots!.hasAllKeys(slot)) return verdict;
+    const { readView } = session;
+    if (verdict === REDIRECT || !(readView instanceof ClientSnapshot) || readView.slots!.hasAllKeys(slot)) return verdict;
     return this.refuse(SLOT_ERROR.notInSnapshot);
   }
 

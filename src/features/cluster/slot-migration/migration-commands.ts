@@ -8,9 +8,9 @@ import { block, commandFamily, integer, optional, several, text } from '../../..
 import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
-import { MAX_EPOCH } from '../bus-orders.ts';
+import { MAX_EPOCH } from '../bus-requests.ts';
 import { inCluster } from '../commands/cluster-topology.ts';
-import type { MigrationOrder, MigrationPlan, MigrationRequest } from './migration-messages.ts';
+import type { MigrateSlotsRequest, MigrationPlan, MigrationRequest } from './migration-messages.ts';
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 
 /** Returns the request, or the error. */
@@ -46,7 +46,7 @@ function overlapError(ranges: readonly SlotRange[]): string | null {
 }
 
 const parseMigrate: Parser = (args) => {
-  const orders: MigrationOrder[] = [];
+  const orders: MigrateSlotsRequest[] = [];
   for (let at = 2; at < args.count; at += 2) {
     if (!args.equalsIgnoreCase(at, 'slotsrange')) return ERR.SYNTAX;
     const slots = parseRanges(args, at + 1);

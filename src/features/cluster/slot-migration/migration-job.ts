@@ -116,7 +116,7 @@ export abstract class MigrationJob {
     this.times.updated = this.seconds();
   }
 
-  protected noteContact(): void {
+  protected recordContact(): void {
     this.times.heard = this.seconds();
   }
 

@@ -3,13 +3,13 @@
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 
 /** One part of CLUSTER MIGRATESLOTS. */
-export interface MigrationOrder {
+export interface MigrateSlotsRequest {
   slots: SlotRange[];
   target: string;
 }
 
 /** The description of a migration, which is the same on both nodes. */
-export interface MigrationPlan extends MigrationOrder {
+export interface MigrationPlan extends MigrateSlotsRequest {
   name: string;
   source: string;
 }
@@ -29,7 +29,7 @@ export type ImportStep = { name: string } & (
 
 /** The requests that commands send to the acceptor. */
 export type MigrationRequest =
-  | { type: 'migrate'; orders: MigrationOrder[] }
+  | { type: 'migrate'; orders: MigrateSlotsRequest[] }
   | { type: 'list'; resp: 2 | 3 }
   | { type: 'cancel' }
   | { type: 'begin'; plan: MigrationPlan; client: ImportClient }

@@ -86,7 +86,7 @@ export class SlotExport extends MigrationJob {
 
   private async send(bytes: Buffer): Promise<void> {
     await this.link.send(bytes);
-    this.noteContact();
+    this.recordContact();
   }
 
   /** Waits a moment. Both nodes must notice meanwhile if the other one has given up. */
@@ -97,7 +97,7 @@ export class SlotExport extends MigrationJob {
     if (nowMs - this.keptAliveMs < KEEP_ALIVE_MS) return;
     this.keptAliveMs = nowMs;
     await this.link.step('DATA', ['']);
-    this.noteContact();
+    this.recordContact();
   }
 
   // ---- changes
@@ -139,7 +139,7 @@ export class SlotExport extends MigrationJob {
       await this.send(frames);
     }
     await this.link.step('SYNC');
-    this.noteContact();
+    this.recordContact();
   }
 
   private async catchUp(): Promise<void> {

@@ -88,7 +88,7 @@ export class SlotImport extends MigrationJob {
   /** Runs `step` after the earlier ones. If it throws MigrationError, the import ends. */
   private enqueue(step: () => Promise<void> | void): Promise<void> {
     this.openSteps++;
-    this.noteContact();
+    this.recordContact();
     const done = this.steps.then(step).finally(() => {
       this.openSteps--;
       this.silentMs = 0;

@@ -12,7 +12,7 @@ import { type JobReport, MigrationError, type MigrationJob, nodeOf, ownsAll, own
 import type {
   ImportClient,
   ImportStep,
-  MigrationOrder,
+  MigrateSlotsRequest,
   MigrationPlan,
   MigrationRequest,
 } from './migration-messages.ts';
@@ -157,7 +157,7 @@ export class SlotMigrations {
   // ---- the source
 
   /** Starts all orders, or none. */
-  private async migrate(orders: readonly MigrationOrder[]): Promise<void> {
+  private async migrate(orders: readonly MigrateSlotsRequest[]): Promise<void> {
     // Clients see the new owner a moment before its import ends.
     const jobs = this.jobsIn(normalize(orders.flatMap(({ slots }) => slots)));
     await this.awaitEnds(jobs.filter((job) => job instanceof SlotImport && !job.canStop));

@@ -26,13 +26,13 @@ export class SlotSnapshot {
     const { spaces, shardOfSlot } = access;
     const shards = [...new Set(Array.from(slotsIn(slots), (slot) => shardOfSlot[slot]))];
     const roots: number[][] = spaces.map(() => []);
-    const noteRoots = (): boolean => {
+    const recordRoots = (): boolean => {
       if ((access.stateBits() & REFUSING_BITS) !== 0) return false;
       for (const slot of slotsIn(slots)) roots[shardOfSlot[slot]].push(spaces[shardOfSlot[slot]].slots!.root(0, slot));
       atCut();
       return true;
     };
-    const cut = await snapshots.cut(noteRoots, null, shards).catch((error: Error) => {
+    const cut = await snapshots.cut(recordRoots, null, shards).catch((error: Error) => {
       throw 'syscall' in error ? new MigrationError(`The snapshot cannot begin: ${error.message}`) : error;
     });
     if (cut === null) throw new MigrationError('The snapshot cannot begin: this node does not serve');

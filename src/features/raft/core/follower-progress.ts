@@ -62,7 +62,7 @@ export class FollowerProgress {
     return this.probeStep > 0;
   }
 
-  noteSpace(space: Space, nowMs: number): void {
+  recordSpace(space: Space, nowMs: number): void {
     this.space = space;
     this.noSpaceSinceMs = space === 'none' ? Math.min(this.noSpaceSinceMs, nowMs) : Infinity;
     if (space === 'none') this.noSpaceAtMs = nowMs;

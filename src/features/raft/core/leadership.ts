@@ -208,7 +208,7 @@ export class Leadership {
   onAnswer(answer: AppendAnswer, nowMs: number): void {
     const follower = this.follower(answer.from);
     if (!follower) return;
-    follower.noteSpace(answer.space ?? 'ok', nowMs);
+    follower.recordSpace(answer.space ?? 'ok', nowMs);
     if (answer.space === 'none') return;
     follower.heardAtMs = nowMs;
     if (answer.number >= follower.number) follower.promiseMs = answer.promiseMs ?? this.options.timing.defaultPromiseMs;

@@ -55,26 +55,26 @@ export class DataReplies implements ReplyLedger {
   }
 
   /** Notes that the batch uses a shard. It runs under the shard's latch, because the role may have changed when the batch ends. */
-  noteUse(shard: number): void {
+  recordUse(shard: number): void {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
   /** Notes that the running command has just published records. One of their shards is enough, because no log entry cuts a transaction. */
-  noteWrite(command: CommandInfo): void {
+  markWrite(command: CommandInfo): void {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
     const { lastShard, lastEnd } = this.ctx.keyChanges;
-    this.noteWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);
+    this.markWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);
   }
 
   /** Notes the write of a blocked client that another command has served, in one of these shards. The head is not before that write. */
-  noteServed({ server }: Session, shards: readonly number[]): void {
+  recordServed({ server }: Session, shards: readonly number[]): void {
     const { journals } = server;
     const open = shards.filter((shard) => journals[shard].durable() < journals[shard].head());
     const shard = open[0] ?? shards[0];
-    this.noteWriteAt(open.length > 1 ? WIDE_WRITE : shard, journals[shard].head());
+    this.markWriteAt(open.length > 1 ? WIDE_WRITE : shard, journals[shard].head());
   }
 
-  private noteWriteAt(shard: number, position: number): void {
+  private markWriteAt(shard: number, position: number): void {
     this.shard = shard;
     this.position = position;
   }

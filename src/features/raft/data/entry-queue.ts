@@ -11,7 +11,7 @@ import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { ADVICE_FOR_BAD_ENTRIES, BadEntryError } from '../data-entry.ts';
 import { MODE } from '../raft-memory.ts';
-import type { ApplyOrder, RegionOutcome } from '../region-messages.ts';
+import type { ApplyRequest, RegionOutcome } from '../region-messages.ts';
 import { EntryApplier } from './entry-applier.ts';
 
 const SLICE_MS = 4;
@@ -23,7 +23,7 @@ export class EntryQueue {
   private readonly applier: EntryApplier;
   /** The counters of the applier's context. INFO counts only its changes. */
   private readonly counters: Float64Array;
-  private readonly orders = new Denque<ApplyOrder>();
+  private readonly orders = new Denque<ApplyRequest>();
   /** The next log entry of the first order. */
   private next = 0;
   private attempts = 0;
@@ -39,7 +39,7 @@ export class EntryQueue {
       throw error;
     });
     this.counters = executor.ctx.counters;
-    const take = (order: ApplyOrder): void => {
+    const take = (order: ApplyRequest): void => {
       this.orders.push(order);
       this.continue();
     };

@@ -16,7 +16,7 @@ const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no 
 const UNBLOCKED = '-UNBLOCKED ';
 const NOTHING = Buffer.alloc(0);
 
-export interface QuorumWaitsParts {
+export interface QuorumWaitsDeps {
   raft: RaftWords;
   batch: BatchEffects;
   journals: readonly Journal[];
@@ -31,17 +31,17 @@ export class QuorumWaits implements CommitWait {
   /** A commit costs the members as much CPU as some twenty commands, so fewer and larger ones raise the throughput by a sixth. */
   readonly quietMs = 0.06;
   private readonly replies: DataReplies;
-  private readonly parts: QuorumWaitsParts;
+  private readonly deps: QuorumWaitsDeps;
   private hasNewTickets = false;
 
-  constructor(parts: QuorumWaitsParts) {
-    this.parts = parts;
-    this.replies = parts.batch.replies as DataReplies;
+  constructor(deps: QuorumWaitsDeps) {
+    this.deps = deps;
+    this.replies = deps.batch.replies as DataReplies;
   }
 
   /** Returns `positions`, or a copy with the tickets that the reads of the batch need. It is called at the end of a batch. */
   withTickets(positions: number[]): number[] {
-    const { raft, batch, uptimeMs } = this.parts;
+    const { raft, batch, uptimeMs } = this.deps;
     const { ledIn, provedIn, readMode, batch: now } = this.replies;
     let all = positions;
     for (let i = 0; i < batch.touchedCount; i++) {
@@ -59,7 +59,7 @@ export class QuorumWaits implements CommitWait {
 
   /** Wakes the Raft thread if there are new tickets. It is called once for all batches of an event loop iteration. */
   announceTickets(): void {
-    if (this.hasNewTickets) this.parts.wakeRaftThread();
+    if (this.hasNewTickets) this.deps.wakeRaftThread();
     this.hasNewTickets = false;
   }
 
@@ -69,19 +69,19 @@ export class QuorumWaits implements CommitWait {
   }
 
   private isMet(shard: number, position: number): boolean {
-    const { journals, raft } = this.parts;
+    const { journals, raft } = this.deps;
     return position <= (shard >= 0 ? journals[shard].durable() : raft.regions[~shard >> 1].confirmedTicket(~shard & 1));
   }
 
   /** If this is false, `areLost` returns false for all positions. */
   get mayLose(): boolean {
-    const { raft } = this.parts;
+    const { raft } = this.deps;
     return raft.count > 1 || !raft.leads(0);
   }
 
   /** Returns true if some position will never be met, because the node has stopped leading. */
   areLost(positions: readonly number[]): boolean {
-    const { raft } = this.parts;
+    const { raft } = this.deps;
     for (let i = 0; i < positions.length; i += 2) {
       const shard = positions[i];
       const { mode } = shard >= 0 ? raft.regionOf(shard) : raft.regions[~shard >> 1];
@@ -100,7 +100,7 @@ export class QuorumWaits implements CommitWait {
       if (shard >= 0 && this.isMet(shard, position)) continue;
       if ((shard === PUSHES && isCommitted) || (shard === READ && isUnblocked(bytes, at))) continue;
       const error = shard === PUSHES ? NOTHING : shard === READ ? TRY_AGAIN : UNKNOWN_OUTCOME;
-      if (error !== NOTHING) this.parts.countError(error);
+      if (error !== NOTHING) this.deps.countError(error);
       pieces.push(bytes.subarray(kept, at), error);
       kept = shard === PUSHES ? position - start : replyEnd(bytes, at);
     }

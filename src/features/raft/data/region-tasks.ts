@@ -25,7 +25,7 @@ import { Journal } from '../../../storage/journal/journal.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MODE, RaftWords, type RegionWords } from '../raft-memory.ts';
-import type { DataPorts, RegionOrder, RegionOutcome, RegionStep, RegionTask } from '../region-messages.ts';
+import type { DataPorts, RegionRequest, RegionOutcome, RegionStep, RegionTask } from '../region-messages.ts';
 import { SAVE_LATER } from '../region-ports.ts';
 
 /** Returns a function that runs tasks one after the other. */
@@ -58,7 +58,7 @@ export class RegionTasks {
     const [own, worker] = [new MessageChannel(), new MessageChannel()];
     this.ports = { acceptor: own.port2, worker: worker.port2 };
     supervisor.send(0, { kind: 'apply-from', port: worker.port1 }, [worker.port1]);
-    own.port1.on('message', (order: RegionOrder & RegionTask) => {
+    own.port1.on('message', (order: RegionRequest & RegionTask) => {
       const answer = (outcome: RegionOutcome): void => own.port1.postMessage({ ...outcome, id: order.id });
       host.watch(this.run(order, answer).then(answer));
     });
@@ -75,7 +75,7 @@ export class RegionTasks {
     return true;
   }
 
-  private async run(order: RegionOrder & RegionTask, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
+  private async run(order: RegionRequest & RegionTask, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
     try {
       if (order.kind === 'save' && order.isUrgent) this.demandSnapshot();
       if (order.kind === 'save') return await this.save(order.shards, order.path, begun);
@@ -93,26 +93,26 @@ export class RegionTasks {
   }
 
   /** Assigns the shards to a region. After a split they have their keys already. */
-  private open({ region, shards }: RegionOrder): Promise<void> {
+  private open({ region, shards }: RegionRequest): Promise<void> {
     const mode = this.raft.regionOf(shards.first).mode === MODE.following ? MODE.following : MODE.loading;
     return this.setMode(region, mode, () => this.raft.assign(region, shards));
   }
 
-  private lead({ region, shards }: RegionOrder): Promise<void> {
+  private lead({ region, shards }: RegionRequest): Promise<void> {
     return this.setMode(region, MODE.leading, () => this.skipRecords(shards));
   }
 
-  private async pause({ region, shards }: RegionOrder): Promise<void> {
+  private async pause({ region, shards }: RegionRequest): Promise<void> {
     await this.setMode(region, MODE.paused);
     // The last reads take their tickets while the node can still confirm them.
     await this.onAllWorkers('flush', shards);
   }
 
-  private resume({ region }: RegionOrder): Promise<void> {
+  private resume({ region }: RegionRequest): Promise<void> {
     return this.setMode(region, MODE.leading);
   }
 
-  private async depose({ region, shards }: RegionOrder): Promise<RegionOutcome> {
+  private async depose({ region, shards }: RegionRequest): Promise<RegionOutcome> {
     await this.setMode(region, MODE.deposed);
     await this.onAllWorkers('fail', shards);
     // Keys without durability are in no log entry, so the next leader cannot change them here.
@@ -123,7 +123,7 @@ export class RegionTasks {
     return { needsRebuild };
   }
 
-  private empty({ region, shards }: RegionOrder): Promise<void> {
+  private empty({ region, shards }: RegionRequest): Promise<void> {
     const { acceptor } = this;
     return this.changes(async () => {
       await this.setMode(region, MODE.loading);
@@ -133,7 +133,7 @@ export class RegionTasks {
     });
   }
 
-  private async load(order: RegionOrder, path: string | null): Promise<void> {
+  private async load(order: RegionRequest, path: string | null): Promise<void> {
     const { acceptor } = this;
     const { region, shards } = order;
     await this.empty(order);
@@ -157,12 +157,12 @@ export class RegionTasks {
     if (snapshots.running) return { errorText: SAVE_LATER };
     const journals = this.journalsOf(range);
     const shards = journals.map(({ shard }) => shard);
-    const noteHeads = (): boolean => {
+    const recordHeads = (): boolean => {
       heads = journals.map((journal) => journal.head());
       return true;
     };
     let heads: number[] = [];
-    const cut = await snapshots.cut(noteHeads, null, shards);
+    const cut = await snapshots.cut(recordHeads, null, shards);
     begun({ heads });
     const name = basename(path);
     const { errorText } = await snapshots.write(

@@ -20,7 +20,7 @@ const CHECK_MS = 500;
 /** A loan ends this long after the last call of `lend`. The files that the snapshot has replaced are gone by then. */
 const LOAN_MS = 500;
 
-export interface ReserveParts {
+export interface ReserveDeps {
   readonly directory: string;
   /** Returns the setting `raft-reserve`. With 0 there is no reserve, and space is never low. */
   logBytes(): number;
@@ -44,7 +44,7 @@ export class DiskReserve implements DiskSpace {
   isLow = false;
   reservedBytes = 0;
   snapshotBytes = 0;
-  private readonly parts: ReserveParts;
+  private readonly deps: ReserveDeps;
   private freeBytes = Infinity;
   /** True if space is low, and the system's number has shown that. Then the cause is no quota, and that number can also show the end. */
   private isShortageReported = false;
@@ -59,19 +59,19 @@ export class DiskReserve implements DiskSpace {
   /** The bytes are random, because a file system that compresses would give zeros no space. */
   private filling: Buffer | null = null;
 
-  constructor(parts: ReserveParts) {
-    this.parts = parts;
+  constructor(deps: ReserveDeps) {
+    this.deps = deps;
   }
 
   get spentShare(): number {
-    return this.spentBytes === 0 ? 0 : this.spentBytes / this.parts.logBytes();
+    return this.spentBytes === 0 ? 0 : this.spentBytes / this.deps.logBytes();
   }
 
   /** Measures the disk. If it is full, this makes room for the small files of a start. */
   start(): Promise<void> {
     return this.step(async (file) => {
-      this.freeBytes = await this.parts.freeBytes();
-      if (this.freeBytes >= SLACK_BYTES || this.parts.logBytes() === 0) return;
+      this.freeBytes = await this.deps.freeBytes();
+      if (this.freeBytes >= SLACK_BYTES || this.deps.logBytes() === 0) return;
       this.setLow(true);
       await this.shrink(file, this.reservedBytes - SLACK_BYTES);
     });
@@ -79,8 +79,8 @@ export class DiskReserve implements DiskSpace {
 
   /** Call it several times a second. The promise resolves when the file is no longer being changed. */
   upkeep(): Promise<void> {
-    if (this.openSteps > 0 || this.parts.nowMs() < this.checkAtMs) return this.lastStep;
-    this.checkAtMs = this.parts.nowMs() + CHECK_MS;
+    if (this.openSteps > 0 || this.deps.nowMs() < this.checkAtMs) return this.lastStep;
+    this.checkAtMs = this.deps.nowMs() + CHECK_MS;
     return this.step((file) => this.check(file));
   }
 
@@ -93,14 +93,14 @@ export class DiskReserve implements DiskSpace {
   }
 
   release(bytes: number, done: (hasFreed: boolean) => void): void {
-    if (this.parts.logBytes() === 0) return done(false);
+    if (this.deps.logBytes() === 0) return done(false);
     this.setLow(true);
     let hasFreed = false;
     void this.step(async (file) => {
       // A write that is larger than the reserve would only use it up.
       if (this.reservedBytes <= bytes) return;
       await this.shrink(file, this.reservedBytes - bytes - SLACK_BYTES);
-      this.checkAtMs = this.parts.nowMs() + CHECK_MS;
+      this.checkAtMs = this.deps.nowMs() + CHECK_MS;
       hasFreed = true;
     }).then(() => done(hasFreed));
   }
@@ -108,9 +108,9 @@ export class DiskReserve implements DiskSpace {
   lend(): boolean {
     const wasLent = this.isLent;
     if (!wasLent && this.isLow && this.receivers > 0) return false;
-    this.lentUntilMs = this.parts.nowMs() + LOAN_MS;
+    this.lentUntilMs = this.deps.nowMs() + LOAN_MS;
     if (wasLent) return this.isLoanReady;
-    const bytes = this.parts.snapshotBytes();
+    const bytes = this.deps.snapshotBytes();
     this.isLoanReady = !this.isScarce(bytes);
     if (!this.isLoanReady) void this.step((file) => this.makeRoom(file, bytes)).then(() => (this.isLoanReady = true));
     return this.isLoanReady;
@@ -129,12 +129,12 @@ export class DiskReserve implements DiskSpace {
       throw error;
     } finally {
       this.receivers--;
-      this.checkAtMs = this.parts.nowMs() + CHECK_MS;
+      this.checkAtMs = this.deps.nowMs() + CHECK_MS;
     }
   }
 
   private get isLent(): boolean {
-    return this.parts.nowMs() < this.lentUntilMs;
+    return this.deps.nowMs() < this.lentUntilMs;
   }
 
   private isScarce(bytes: number): boolean {
@@ -143,18 +143,18 @@ export class DiskReserve implements DiskSpace {
 
   /** Gives up all but the part for log entries, and of that as much as `bytes` need. */
   private makeRoom(file: FileHandle, bytes: number): Promise<void> {
-    return this.shrink(file, Math.min(this.parts.logBytes(), this.reservedBytes - bytes - SLACK_BYTES));
+    return this.shrink(file, Math.min(this.deps.logBytes(), this.reservedBytes - bytes - SLACK_BYTES));
   }
 
   private async check(file: FileHandle): Promise<void> {
-    const logBytes = this.parts.logBytes();
-    this.snapshotBytes = Math.ceil(this.parts.snapshotBytes() / MB) * MB;
+    const logBytes = this.deps.logBytes();
+    this.snapshotBytes = Math.ceil(this.deps.snapshotBytes() / MB) * MB;
     if (logBytes === 0) {
       this.setLow(false);
       return this.shrink(file, 0);
     }
     const wanted = logBytes + this.snapshotBytes;
-    this.freeBytes = await this.parts.freeBytes();
+    this.freeBytes = await this.deps.freeBytes();
     const spareBytes = this.reservedBytes + this.freeBytes - wanted - SLACK_BYTES;
     const isInUse = this.isLent || this.receivers > 0;
     // A snapshot that is being written uses its part of the reserve, which is no sign of a full disk.
@@ -205,7 +205,7 @@ export class DiskReserve implements DiskSpace {
   /** Runs `change` on the open file after all earlier steps. An error is logged, and a later check tries again. */
   private step(change: (file: FileHandle) => Promise<void>): Promise<void> {
     const run = async (): Promise<void> => {
-      const path = `${this.parts.directory}/${RESERVE_FILE}`;
+      const path = `${this.deps.directory}/${RESERVE_FILE}`;
       const file = await open(path, constants.O_RDWR | constants.O_CREAT, dataPermissions(path));
       try {
         this.reservedBytes = (await file.stat()).size;
@@ -217,14 +217,14 @@ export class DiskReserve implements DiskSpace {
     this.openSteps++;
     this.lastStep = this.lastStep
       .then(run)
-      .catch((error: Error) => this.noteError(error))
+      .catch((error: Error) => this.recordError(error))
       .finally(() => this.openSteps--);
     return this.lastStep;
   }
 
-  private noteError(error: Error): void {
-    if (lacksSpace(error)) this.setLow(this.parts.logBytes() > 0);
-    else if (error.message !== this.lastError) this.parts.warn(`Raft cannot reserve disk space: ${error.message}`);
+  private recordError(error: Error): void {
+    if (lacksSpace(error)) this.setLow(this.deps.logBytes() > 0);
+    else if (error.message !== this.lastError) this.deps.warn(`Raft cannot reserve disk space: ${error.message}`);
     this.lastError = error.message;
   }
 
@@ -233,7 +233,7 @@ export class DiskReserve implements DiskSpace {
     this.isLow = isLow;
     this.isShortageReported = false;
     this.spentBytes = 0;
-    if (isLow) this.parts.warn('The disk is full. This node goes on with its reserve. Delete keys, or free space');
-    else this.parts.log('The disk has space again');
+    if (isLow) this.deps.warn('The disk is full. This node goes on with its reserve. Delete keys, or free space');
+    else this.deps.log('The disk has space again');
   }
 }

@@ -167,7 +167,7 @@ export class GroupRequests {
     // The founder learns here by which address others reach it.
     if (others().length === 1 && thread.settings.text('raft-peers') === '')
       await finished((done) => first.addMember(thread.id, ownAddress(thread.settings, seen), done));
-    const applicants = this.noteApplicant(address);
+    const applicants = this.recordApplicant(address);
     const find = () => formerSelves(others(), address, peers, isPresent, applicants);
     // The link to a machine that has vanished closes only after a timeout.
     if (peers.length > 0 && others().length >= peers.length) await this.until(() => find().length > 0);
@@ -183,7 +183,7 @@ export class GroupRequests {
   }
 
   /** Returns the addresses at which new nodes have asked lately. */
-  private noteApplicant(address: NodeAddress): string[] {
+  private recordApplicant(address: NodeAddress): string[] {
     const { applicants, thread } = this;
     const nowMs = thread.nowMs();
     for (const [endpoint, untilMs] of applicants) if (untilMs < nowMs) applicants.delete(endpoint);

@@ -4,7 +4,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Members } from '../core/raft-types.ts';
 import { foundGroup } from '../found-group.ts';
 import type { RegionLimits } from '../region-ports.ts';
-import { FileStore, type StoreParts } from '../store/file-store.ts';
+import { FileStore, type StoreDeps } from '../store/file-store.ts';
 import { type NodeIdentity, storedRegions, writeIdentity } from '../store/node-identity.ts';
 import { ThreadDisk } from './thread-disk.ts';
 
@@ -15,7 +15,7 @@ const SMALL_SEGMENT_BYTES = 2 ** 18;
 const SEGMENTS_PER_SNAPSHOT = 4;
 
 /** Computes its limits anew at each use. `seal` and the sizes cover only the stores that `open` has returned. */
-export class NodeStores implements StoreParts, RegionLimits {
+export class NodeStores implements StoreDeps, RegionLimits {
   readonly disk = new ThreadDisk();
   readonly directory: string;
   readonly salt: number;

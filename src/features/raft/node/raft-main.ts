@@ -38,7 +38,7 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
     messages: {
       raft: async (message) => acceptor.answer(message, await node.ask(message.request)),
       'change-users': (message) => users.answer(message, message.command),
-      'users-saved': ({ lines }) => users.member.noteConfigured(lines),
+      'users-saved': ({ lines }) => users.member.recordConfigured(lines),
       'region-stepped': awaitedElsewhere,
     },
     recoverable: { raft: oneReply, 'change-users': oneReply },

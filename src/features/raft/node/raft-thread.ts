@@ -131,12 +131,12 @@ export class RaftThread implements RegionHost {
     else if (request.kind === 'lose-directory') this.directoryLoss = request.reason;
     else if (request.kind === 'await-users') return this.users.awaitFirst();
     else if (request.kind === 'set-users') return this.users.propose(request.users);
-    else if (request.kind === 'users-applied') this.noteUsers(request.revision);
+    else if (request.kind === 'users-applied') this.recordUsers(request.revision);
     else if (request.kind === 'make-room') await new Promise((resolve) => this.space.release(request.bytes, resolve));
     else return this.requests.answer(request);
   }
 
-  private noteUsers(revision: number): void {
+  private recordUsers(revision: number): void {
     this.users.applied = Math.max(this.users.applied, revision);
     this.publishNode();
   }

@@ -112,7 +112,7 @@ export class PeerLinks {
         .dial(member, 'link')
         .then(
           (frames) => this.add(id, frames),
-          ({ message }: Error) => this.noteLoss(id, `${message} (${host}:${raftPort})`),
+          ({ message }: Error) => this.recordLoss(id, `${message} (${host}:${raftPort})`),
         )
         .finally(() => (peer.isDialing = false));
     }
@@ -122,10 +122,10 @@ export class PeerLinks {
     const peer = this.peer(id);
     const link = new PeerLink(frames, id, this.deliver);
     peer.links.push(link);
-    this.note(peer, `Connected to node ${id}`);
+    this.record(peer, `Connected to node ${id}`);
     frames.closed.then((reason) => {
       peer.links = peer.links.filter((other) => other !== link);
-      this.noteLoss(id, reason);
+      this.recordLoss(id, reason);
     });
     link.listen();
   }
@@ -135,11 +135,11 @@ export class PeerLinks {
     return this.peers.get(id)!;
   }
 
-  private noteLoss(id: NodeId, reason: string): void {
-    if (!this.isLinked(id)) this.note(this.peer(id), `No connection to node ${id}: ${reason}`);
+  private recordLoss(id: NodeId, reason: string): void {
+    if (!this.isLinked(id)) this.record(this.peer(id), `No connection to node ${id}: ${reason}`);
   }
 
-  private note(peer: Peer, state: string): void {
+  private record(peer: Peer, state: string): void {
     if (state !== peer.state) this.log((peer.state = state));
   }
 }

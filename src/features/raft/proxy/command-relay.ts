@@ -54,7 +54,7 @@ export class CommandRelay implements Relay {
     worker.pushes.onSubscription = (listener, topic, name, isOn) => {
       const session = worker.clients.find(listener.id);
       if (session !== null && raftClient(session).linkState === LINK_STATE.none)
-        this.clientOf(session).noteSubscription(topic, name, isOn);
+        this.clientOf(session).recordSubscription(topic, name, isOn);
     };
     worker.host.atExit(() => {
       for (const client of this.clients.values()) client.end();
@@ -62,7 +62,7 @@ export class CommandRelay implements Relay {
   }
 
   /** Lets waiting clients go on if the group has changed. It is called whenever the worker is woken. */
-  noteChanges(): void {
+  markChanges(): void {
     if (this.changes.take()) this.sweep(true);
   }
 
@@ -166,12 +166,12 @@ export class CommandRelay implements Relay {
     const watch = client?.requests.watch ?? 'none';
     const snapshot = client?.requests.snapshot ?? 'none';
     const isOwn = raftClient(session).linkState === LINK_STATE.none;
-    const lostSnapshot = snapshot === 'lost' || (isHere ? snapshot === 'open' : isOwn && session.past !== null);
+    const lostSnapshot = snapshot === 'lost' || (isHere ? snapshot === 'open' : isOwn && session.readView !== null);
     if (lostSnapshot && route >= ROUTE.data && route <= ROUTE.snapshot) {
       if (client?.isBusy) return client.park(args);
       if (route !== ROUTE.snapshot) return this.refuse(session, command, SNAPSHOT_LOST);
       if (client !== undefined) client.requests.snapshot = 'none';
-      session.closePast();
+      session.closeView();
     }
     const lostWatch = watch === 'lost' || (isHere ? watch === 'open' : isOwn && session.watched.length > 0);
     if (!command.runsTransaction || !lostWatch) return RUN;

@@ -32,13 +32,13 @@ export class GroupChanges {
       const { status, mode, description } = this.raft.regions[region];
       const at = 3 * region;
       changes +=
-        this.note(at, status[STATUS.leader]) + this.note(at + 1, mode) + this.note(at + 2, description.version);
+        this.record(at, status[STATUS.leader]) + this.record(at + 1, mode) + this.record(at + 2, description.version);
     }
-    if (changes > 0) this.noteMaster();
+    if (changes > 0) this.recordMaster();
     return changes > 0;
   }
 
-  private note(at: number, value: number): number {
+  private record(at: number, value: number): number {
     const before = this.seen[at];
     this.seen[at] = value;
     return +(before !== value);
@@ -48,7 +48,7 @@ export class GroupChanges {
    * Schedules `+switch-master` for a new leader. It comes one election timeout late, and only to connections from before the change. Clients that
    * waited for the election have found the leader by then. ioredis gives up for good if it gets the message while it asks for the master.
    */
-  private noteMaster(): void {
+  private recordMaster(): void {
     const { host, settings, server } = this.worker;
     const master = leaderOf(this.raft);
     const changedMs = server.monotonicMs();

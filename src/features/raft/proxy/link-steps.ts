@@ -23,7 +23,7 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
   else if (step === 'rejected' && args.count === 3) queueRejection(session, args.text(2), reply);
   else if (step === 'rights') takeRights(session, args.text(2));
   else if (step === 'unwatch') session.server.watches.end(session);
-  else if (step === 'has-snapshot') reply.integer(+(session.past !== null));
+  else if (step === 'has-snapshot') reply.integer(+(session.readView !== null));
   else if (step === 'once') [session.onceName, session.onceNumber] = [args.text(2), Number(args.text(3))];
   else if (step === 'caching' && session.tracking !== null) session.tracking.caching = args.text(2) === 'yes';
 }

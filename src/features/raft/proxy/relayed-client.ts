@@ -153,7 +153,7 @@ export class RelayedClient implements Relayed {
     this.session.peer?.complete(reply);
   }
 
-  noteSubscription(topic: number, name: string, isOn: boolean): void {
+  recordSubscription(topic: number, name: string, isOn: boolean): void {
     if (this.session.isSubscriber) {
       this.subscriptions ??= new SubscriptionLinks(this.worker, this.session, this.continue);
       return this.subscriptions.change(topic, name, isOn);

@@ -5,14 +5,14 @@ import type { LogEntry, SnapshotHead, Vote } from '../core/raft-types.ts';
 import type { Done, RegionStore, StoredSnapshot } from '../region-ports.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
 import { IDENTITY_FILE, regionDirectory } from './node-identity.ts';
-import { type LogParts, SegmentLog } from './segment-log.ts';
+import { type LogDeps, SegmentLog } from './segment-log.ts';
 import { damage, once } from './store-disk.ts';
 import { readVote, VoteFile } from './vote-file.ts';
 
 /** Names the snapshot that counts. */
 const HEAD_FILE = 'head';
 
-export interface StoreParts extends LogParts {
+export interface StoreDeps extends LogDeps {
   /** The directory of the node. */
   readonly directory: string;
 }
@@ -65,7 +65,7 @@ export function prepareNewDirectory(files: Files, directory: string): void {
 export class FileStore implements RegionStore {
   snapshot: StoredSnapshot | null;
   snapshotBytes = 0;
-  private readonly parts: StoreParts;
+  private readonly deps: StoreDeps;
   private readonly files: Files;
   private readonly directory: string;
   private readonly votes: VoteFile;
@@ -73,17 +73,17 @@ export class FileStore implements RegionStore {
   private temporaryFiles = 0;
 
   /** Opens the directory of a region, or creates it. Throws DamageError. */
-  constructor(parts: StoreParts, region: number) {
-    const files = (this.files = parts.disk.files);
-    const directory = (this.directory = regionDirectory(parts.directory, region));
-    this.parts = parts;
-    if (!files.exists(directory)) createEmptyDirectory(files, parts.directory, region);
+  constructor(deps: StoreDeps, region: number) {
+    const files = (this.files = deps.disk.files);
+    const directory = (this.directory = regionDirectory(deps.directory, region));
+    this.deps = deps;
+    if (!files.exists(directory)) createEmptyDirectory(files, deps.directory, region);
     // A killed process may have left names that are not durable yet.
-    files.syncDirectory(parts.directory);
+    files.syncDirectory(deps.directory);
     files.syncDirectory(directory);
     this.snapshot = readSnapshot(files, directory);
     this.votes = new VoteFile(files, directory);
-    this.log = new SegmentLog(parts, directory, this.snapshot?.head.index ?? 0);
+    this.log = new SegmentLog(deps, directory, this.snapshot?.head.index ?? 0);
     this.removeUnused(/^(temp|snapshot)-/);
     this.measureSnapshot();
   }
@@ -159,11 +159,11 @@ export class FileStore implements RegionStore {
   }
 
   fork(region: number, index: number): void {
-    const { parts, snapshot } = this;
-    createDirectory(this.files, parts.directory, region, (making) => {
+    const { deps, snapshot } = this;
+    createDirectory(this.files, deps.directory, region, (making) => {
       this.log.copyTo(making, index);
       if (snapshot === null) return;
-      parts.disk.link(snapshot.path, snapshotPath(making, snapshot.head));
+      deps.disk.link(snapshot.path, snapshotPath(making, snapshot.head));
       writeSynced(this.files, `${making}/${HEAD_FILE}`, checkedJson(snapshot.head));
     });
   }

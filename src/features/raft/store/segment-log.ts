@@ -16,7 +16,7 @@ import { damage, errorOf, finalError, lacksSpace, once, type StoreDisk } from '.
 const ZEROS = Buffer.alloc(256 * 1024);
 const SMALL_WRITE_BYTES = ZEROS.length / 8;
 
-export interface LogParts {
+export interface LogDeps {
   readonly disk: StoreDisk;
   readonly salt: number;
   /** A segment takes no further write once it has this size. */
@@ -35,7 +35,7 @@ function errorOfSync(error: NodeJS.ErrnoException): Error {
 export class SegmentLog {
   /** The index of the first log entry. The first segment may begin earlier. */
   firstIndex: number;
-  private readonly parts: LogParts;
+  private readonly deps: LogDeps;
   private readonly directory: string;
   private readonly segments: Segment[];
   /** The file descriptor of the last segment. */
@@ -49,10 +49,10 @@ export class SegmentLog {
   }
 
   /** Opens the log, and cuts off a torn end. The directory must be synced. Throws DamageError. */
-  constructor(parts: LogParts, directory: string, snapshotIndex: number) {
-    const { files } = parts.disk;
-    const { segments, obsolete } = scanLog(files, directory, parts.salt, snapshotIndex);
-    this.parts = parts;
+  constructor(deps: LogDeps, directory: string, snapshotIndex: number) {
+    const { files } = deps.disk;
+    const { segments, obsolete } = scanLog(files, directory, deps.salt, snapshotIndex);
+    this.deps = deps;
     this.directory = directory;
     this.segments = segments;
     this.firstIndex = segments[0].first;
@@ -93,10 +93,10 @@ export class SegmentLog {
   }
 
   append(entries: readonly LogEntry[], done: Done): void {
-    const { disk } = this.parts;
+    const { disk } = this.deps;
     const { next } = this.last;
     if (entries.some((entry, i) => entry.index !== next + i)) throw new Error(`log entries do not continue at ${next}`);
-    const error = this.last.bytes < this.parts.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
+    const error = this.last.bytes < this.deps.segmentBytes() ? null : errorOf(() => this.beginSegment(next));
     if (error !== null) return done(error);
     const { last, fd } = this;
     const { parts, bytes } = this.encode(entries);
@@ -120,13 +120,13 @@ export class SegmentLog {
     for (let indexInBatch = 0; indexInBatch < entries.length; indexInBatch++) {
       const body = entries[indexInBatch].bytes;
       const padding = recordBytes(body.length) - HEADER_BYTES - body.length;
-      parts.push(entryHeader(entries[indexInBatch], indexInBatch, this.parts.salt));
+      parts.push(entryHeader(entries[indexInBatch], indexInBatch, this.deps.salt));
       if (body.length > 0) parts.push(body);
       if (padding > 0) parts.push(ZEROS.subarray(0, padding));
       bytes += recordBytes(body.length);
     }
     const end = this.last.bytes + bytes;
-    const ahead = Math.min(ZEROS.length, this.parts.segmentBytes() - end);
+    const ahead = Math.min(ZEROS.length, this.deps.segmentBytes() - end);
     if (end <= this.fileBytes || bytes > SMALL_WRITE_BYTES || ahead <= 0) return { parts, bytes };
     return { parts: [...parts, ZEROS.subarray(0, ahead)], bytes: bytes + ahead };
   }
@@ -138,7 +138,7 @@ export class SegmentLog {
 
   /** Removes everything after the last log entry (invariant 2). */
   private cutFile(): void {
-    const { files } = this.parts.disk;
+    const { files } = this.deps.disk;
     this.fileBytes = this.last.bytes;
     files.truncate(this.fd, this.fileBytes);
     files.syncData(this.fd);
@@ -147,14 +147,14 @@ export class SegmentLog {
 
   private beginSegment(first: number): void {
     const segment = new Segment(first);
-    this.useFile(this.parts.disk.files.open(this.pathOf(segment), OPEN.create));
+    this.useFile(this.deps.disk.files.open(this.pathOf(segment), OPEN.create));
     this.segments.push(segment);
     this.fileBytes = 0;
     this.isNameDurable = false;
   }
 
   private useFile(fd: number): void {
-    closeQuietly(this.parts.disk.files, this.fd);
+    closeQuietly(this.deps.disk.files, this.fd);
     this.fd = fd;
   }
 
@@ -162,7 +162,7 @@ export class SegmentLog {
   seal(): void {
     if (!this.needsSeal) return;
     this.needsSeal = false;
-    const { disk, salt } = this.parts;
+    const { disk, salt } = this.deps;
     errorOf(() => writeAllParts(disk.files, this.fd, [sealHeader(this.last.next, salt)], this.last.bytes));
   }
 
@@ -174,10 +174,10 @@ export class SegmentLog {
     let next = first + 1;
     while (next <= last && next < segment.next && segment.offsetOf(next) - start < maxBytes) next++;
     const path = this.pathOf(segment);
-    const bytes = readRange(this.parts.disk.files, path, start, segment.offsetOf(next));
+    const bytes = readRange(this.deps.disk.files, path, start, segment.offsetOf(next));
     return Array.from({ length: next - first }, (_, i) => {
       const offset = segment.offsetOf(first + i);
-      const entry = decodeEntry(bytes, offset - start, first + i, this.parts.salt);
+      const entry = decodeEntry(bytes, offset - start, first + i, this.deps.salt);
       if (entry === null) throw damage(path, offset, `log entry ${first + i} has a wrong checksum`);
       return entry;
     });
@@ -185,7 +185,7 @@ export class SegmentLog {
 
   dropAfter(index: number): void {
     if (index >= this.lastIndex) return;
-    const { files } = this.parts.disk;
+    const { files } = this.deps.disk;
     const kept = this.segmentOf(index + 1);
     this.useFile(files.open(this.pathOf(kept), OPEN.update));
     // Segments are removed one by one from the end: a crash must leave no gap.
@@ -199,7 +199,7 @@ export class SegmentLog {
 
   /** Drops all log entries, so that the next one is `index + 1`. The snapshot must cover `index`. It may be repeated if there is no space for the new segment. */
   reset(index: number): void {
-    const { files } = this.parts.disk;
+    const { files } = this.deps.disk;
     once(() => this.dropAfter(index));
     if (this.last.first !== index + 1) this.beginSegment(index + 1);
     once(() => {
@@ -212,7 +212,7 @@ export class SegmentLog {
 
   /** Drops log entries up to `index`, but keeps about `keepBytes` of them. The snapshot must cover `index`. */
   compact(index: number, keepBytes: number): void {
-    const { files } = this.parts.disk;
+    const { files } = this.deps.disk;
     const { segments } = this;
     this.firstIndex = Math.max(this.firstIndex, this.indexBefore(Math.min(index, this.lastIndex) + 1, keepBytes));
     if (this.firstIndex === this.last.next && this.last.bytes > 0) this.leaveLastSegment();
@@ -239,7 +239,7 @@ export class SegmentLog {
 
   /** Gives another directory the log up to the committed log entry `index` (invariant 3). */
   copyTo(directory: string, index: number): void {
-    const { disk, salt } = this.parts;
+    const { disk, salt } = this.deps;
     const open = this.segmentOf(index + 1);
     if (!this.isNameDurable) disk.files.syncDirectory(this.directory);
     for (const segment of this.segments)
@@ -250,6 +250,6 @@ export class SegmentLog {
 
   close(): void {
     this.seal();
-    closeQuietly(this.parts.disk.files, this.fd);
+    closeQuietly(this.deps.disk.files, this.fd);
   }
 }

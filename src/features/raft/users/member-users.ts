@@ -9,7 +9,7 @@ import { endsIn } from './former-users.ts';
 import { linesOf, losesLogin } from './user-lines.ts';
 import type { StoredUsers } from './users-file.ts';
 
-export interface MemberUsersParts {
+export interface MemberUsersDeps {
   /** It has the users of the configuration when MemberUsers is created. */
   readonly users: Users;
   /** Begins to replace the file. */
@@ -34,23 +34,23 @@ function setRules(texts: Texts, name: string, text: string | undefined): void {
 }
 
 /**
- * Changes the table `parts.users`, but closes no connection: it returns the numbers of the users whose clients must go.
+ * Changes the table `deps.users`, but closes no connection: it returns the numbers of the users whose clients must go.
  */
 export class MemberUsers {
   /** The users of the configuration at this start. */
   readonly atStart: UserLines;
   /** It is undefined until the group has users. Until then those of the configuration are in force. */
   committed: GroupUsers | undefined;
-  private readonly parts: MemberUsersParts;
+  private readonly deps: MemberUsersDeps;
   /** This field and the next are those of StoredUsers. */
   private configured: Texts;
   private agreedAt = 0;
   private pending: Changes = new Map();
 
   /** Puts the stored users in force. */
-  constructor(parts: MemberUsersParts, stored: StoredUsers | null) {
-    this.parts = parts;
-    this.atStart = linesOf(parts.users.all());
+  constructor(deps: MemberUsersDeps, stored: StoredUsers | null) {
+    this.deps = deps;
+    this.atStart = linesOf(deps.users.all());
     this.configured = new Map(this.atStart);
     if (stored === null) return;
     if (stored.configured === null) this.adopt(stored.users);
@@ -81,10 +81,10 @@ export class MemberUsers {
     this.reviewPending(users);
     // A member that lags skips revisions. The clients of a user that was deleted and made again must go all the same.
     const endedAt = endsIn(users);
-    const before = isLate && known > 0 ? this.parts.users.all() : [];
+    const before = isLate && known > 0 ? this.deps.users.all() : [];
     const revoked = this.enforce((name) => endedAt(name) > known);
     for (const { number, text } of before)
-      if (losesLogin(text, this.parts.users.withNumber(number)?.text ?? '')) revoked.add(number);
+      if (losesLogin(text, this.deps.users.withNumber(number)?.text ?? '')) revoked.add(number);
     this.store();
     return revoked;
   }
@@ -101,7 +101,7 @@ export class MemberUsers {
   }
 
   /** Notes that the next start will find these users in the configuration, and that they are no news then. */
-  noteConfigured(lines: UserLines): void {
+  recordConfigured(lines: UserLines): void {
     const configured = new Map(lines);
     for (const name of this.pending.keys()) setRules(configured, name, this.configured.get(name));
     this.configured = configured;
@@ -136,7 +136,7 @@ export class MemberUsers {
       if (verdict === 'pending') continue;
       this.pending.delete(change.name);
       if (verdict === 'opens')
-        this.parts.warn('The default user keeps the password and limits of the group. Only a command removes them');
+        this.deps.warn('The default user keeps the password and limits of the group. Only a command removes them');
       else setRules(this.configured, change.name, change.now);
       if (verdict === 'agreed') this.agreedAt = users.revision;
       if (verdict === 'outdated') outdated.push(change.name);
@@ -151,7 +151,7 @@ export class MemberUsers {
       this.pending.set(DEFAULT_USER, this.configured.get(DEFAULT_USER));
       this.configured.set(DEFAULT_USER, group.get(DEFAULT_USER)!);
       others.delete(DEFAULT_USER);
-      this.parts.warn('This member protects the default user, but the group does not. The group is offered its rules');
+      this.deps.warn('This member protects the default user, but the group does not. The group is offered its rules');
     }
     this.warnOf('This member takes these users from its group, although its configuration lacks them or differs', [
       ...others.keys(),
@@ -160,19 +160,19 @@ export class MemberUsers {
 
   private warnOf(text: string, names: readonly string[]): void {
     const more = names.length > MAX_LOGGED_NAMES ? ' and more' : '';
-    if (names.length > 0) this.parts.warn(`${text}: ${names.slice(0, MAX_LOGGED_NAMES).join(', ')}${more}`);
+    if (names.length > 0) this.deps.warn(`${text}: ${names.slice(0, MAX_LOGGED_NAMES).join(', ')}${more}`);
   }
 
   /** Puts the wanted users in force. A user for which `wasDeleted` holds is made anew. Returns the numbers of the users that are gone. */
   private enforce(wasDeleted: (name: string) => boolean = () => false): Set<number> {
-    const { users } = this.parts;
+    const { users } = this.deps;
     const before = users.all();
     const known = new Map(linesOf(before));
     const lines = [...this.wanted()].map(([name, text]): UserLine => {
       const line = { name, rules: text.split(' ') };
       const error = known.get(name) === text ? null : users.check(line);
       if (error === null) return line;
-      this.parts.warn(`The user ${name} is switched off at this member, which cannot read its rules: ${error.message}`);
+      this.deps.warn(`The user ${name} is switched off at this member, which cannot read its rules: ${error.message}`);
       return { name, rules: ['off'] };
     });
     const error = users.delete([...known.keys()].filter(wasDeleted)) ?? users.replaceAll(lines);
@@ -182,6 +182,6 @@ export class MemberUsers {
 
   private store(): void {
     const { committed: users, agreedAt } = this;
-    if (users !== undefined) this.parts.store({ users, configured: [...this.configured], agreedAt });
+    if (users !== undefined) this.deps.store({ users, configured: [...this.configured], agreedAt });
   }
 }

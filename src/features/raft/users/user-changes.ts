@@ -124,7 +124,7 @@ export class UserChanges {
       if (outcome !== OK) return outcome;
       this.closeClientsOf(member.adopt(users));
       this.closeClientsOf(member.settle(users.revision));
-      if (command?.change.kind === 'load') member.noteConfigured(lines);
+      if (command?.change.kind === 'load') member.recordConfigured(lines);
       await this.finishChange();
       return reply;
     }

@@ -25,7 +25,7 @@ export function storeFirstUsers(files: Files, directory: string, users: GroupUse
   replaceFile(files, directory, USERS_FILE, checkedJson({ users, configured: null } satisfies StoredUsers), OWNER_ONLY);
 }
 
-export interface UsersFileParts {
+export interface UsersFileDeps {
   readonly directory: string;
   /** Takes this many bytes out of the reserve of the disk. */
   makeRoom(bytes: number): Promise<unknown>;
@@ -34,13 +34,13 @@ export interface UsersFileParts {
 
 /** Writes the file of a running member. The thread pool does the work, so a hanging disk keeps no client from connecting or from being closed. */
 export class UsersFile {
-  private readonly parts: UsersFileParts;
+  private readonly deps: UsersFileDeps;
   private unsaved: StoredUsers | null = null;
   private writing: Promise<void> | null = null;
   private lastError = '';
 
-  constructor(parts: UsersFileParts) {
-    this.parts = parts;
+  constructor(deps: UsersFileDeps) {
+    this.deps = deps;
   }
 
   store(stored: StoredUsers): void {
@@ -64,19 +64,19 @@ export class UsersFile {
     } catch (error) {
       const { message } = error as Error;
       if (message !== this.lastError)
-        this.parts.warn(`The users are in force, but a restart would begin with older ones: ${message}`);
+        this.deps.warn(`The users are in force, but a restart would begin with older ones: ${message}`);
       this.lastError = message;
     }
     this.writing = null;
   }
 
   private async write(content: Buffer): Promise<void> {
-    const replace = () => replaceFileInPool(`${this.parts.directory}/${USERS_FILE}`, content, OWNER_ONLY);
+    const replace = () => replaceFileInPool(`${this.deps.directory}/${USERS_FILE}`, content, OWNER_ONLY);
     try {
       await replace();
     } catch (error) {
       if (!lacksSpace(error as Error)) throw error;
-      await this.parts.makeRoom(content.length);
+      await this.deps.makeRoom(content.length);
       await replace();
     }
   }

@@ -13,7 +13,7 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { SyncedOffset } from '../synced-offset.ts';
 
-export interface DurableHeadParts {
+export interface DurableHeadDeps {
   readonly log: StreamLog;
   readonly durability: WorkerDurability;
   /** Has the durability rules in force. */
@@ -22,16 +22,16 @@ export interface DurableHeadParts {
 
 /** Belongs to one worker. Where no sync or commit must be awaited, `now` is simply the head of the stream. */
 export class DurableHead {
-  private readonly parts: DurableHeadParts;
+  private readonly deps: DurableHeadDeps;
   private readonly synced = new SyncedOffset(0, (positions) => this.isSynced(positions));
 
-  constructor(parts: DurableHeadParts) {
-    this.parts = parts;
+  constructor(deps: DurableHeadDeps) {
+    this.deps = deps;
   }
 
   /** Returns the offset up to which the stream may be sent. If that is less than the head, the thread is woken when it has grown. */
   now(): number {
-    const { log, durability, ctx } = this.parts;
+    const { log, durability, ctx } = this.deps;
     const head = log.headNow();
     if (durability.journals[0].feedsKeeper) return this.synced.update(head, durability.journals);
     ctx.refreshRules();
@@ -41,10 +41,10 @@ export class DurableHead {
   }
 
   private readonly mustBeSynced = ({ enabled, shard }: Journal): boolean =>
-    enabled && (this.parts.ctx.rules?.hasAlways === true || this.parts.durability.isAlways(shard));
+    enabled && (this.deps.ctx.rules?.hasAlways === true || this.deps.durability.isAlways(shard));
 
   private isSynced(positions: number[]): boolean {
-    const { durability } = this.parts;
+    const { durability } = this.deps;
     if (areSynced(durability.journals, positions)) return true;
     // The second check finds a sync that came before the registration (rule "register, then check again").
     durability.awaitDurable(positions);

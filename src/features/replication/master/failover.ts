@@ -13,11 +13,11 @@ import type { ClientPause } from '../../../server/main/pause-switch.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { ReplicaRole } from '../replica/replica-role.ts';
-import type { FailoverOrder } from '../sync-messages.ts';
+import type { FailoverRequest } from '../sync-messages.ts';
 
 const POLL_MS = 1;
 
-export interface FailoverParts {
+export interface FailoverDeps {
   readonly host: Host;
   readonly settings: SettingsStore;
   readonly stream: StreamLog;
@@ -28,16 +28,16 @@ export interface FailoverParts {
 
 /** Runs one FAILOVER at a time. Writes stay paused from `start` until it has succeeded or failed. */
 export class Failover {
-  private readonly parts: FailoverParts;
-  private order: FailoverOrder | null = null;
+  private readonly deps: FailoverDeps;
+  private order: FailoverRequest | null = null;
   private endMs = 0;
 
-  constructor(parts: FailoverParts) {
-    this.parts = parts;
+  constructor(deps: FailoverDeps) {
+    this.deps = deps;
   }
 
-  async start(order: FailoverOrder): Promise<void> {
-    const { host, stream, clientPause, log } = this.parts;
+  async start(order: FailoverRequest): Promise<void> {
+    const { host, stream, clientPause, log } = this.deps;
     // Two clients may have asked at the same time.
     if (this.order !== null) return;
     this.order = order;
@@ -48,8 +48,8 @@ export class Failover {
     this.look(order);
   }
 
-  private look(order: FailoverOrder): void {
-    const { host, stream, clientPause } = this.parts;
+  private look(order: FailoverRequest): void {
+    const { host, stream, clientPause } = this.deps;
     if (this.order !== order) return;
     // This is read before the offset, which must include the deletions.
     const { isMovingKeys } = clientPause;
@@ -68,7 +68,7 @@ export class Failover {
 
   /** Makes this server a replica of `address`, which has the form of the setting replicaof. */
   private async handOver(address: string, why: string): Promise<void> {
-    const { settings, stream, role, log } = this.parts;
+    const { settings, stream, role, log } = this.deps;
     log.line('notice', `FAILOVER to ${address.replace(' ', ':')} ${why}, failing over.`);
     stream.failover = FAILOVER.handingOver;
     settings.change(() => new Map([['replicaof', address]]));
@@ -83,7 +83,7 @@ export class Failover {
   }
 
   private async endHandOver(errorText: string): Promise<void> {
-    const { settings, stream, role } = this.parts;
+    const { settings, stream, role } = this.deps;
     if (stream.failover !== FAILOVER.handingOver) return;
     if (errorText !== '') {
       settings.change(() => new Map([['replicaof', '']]));
@@ -94,12 +94,12 @@ export class Failover {
 
   /** Runs FAILOVER ABORT. */
   async abort(): Promise<void> {
-    if (this.parts.stream.failover === FAILOVER.handingOver) await this.endHandOver('aborted by FAILOVER ABORT');
+    if (this.deps.stream.failover === FAILOVER.handingOver) await this.endHandOver('aborted by FAILOVER ABORT');
     else if (this.order !== null) this.end('aborted by FAILOVER ABORT');
   }
 
   private end(errorText: string): void {
-    const { stream, clientPause, log } = this.parts;
+    const { stream, clientPause, log } = this.deps;
     log.line('notice', errorText === '' ? 'FAILOVER has succeeded' : `FAILOVER has failed: ${errorText}`);
     this.order = null;
     stream.failover = FAILOVER.none;

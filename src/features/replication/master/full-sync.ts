@@ -32,7 +32,7 @@ const PROOF_TIMEOUT_MS = 10_000;
 const NOT_LEADER = 'this member has stopped leading its group';
 const GAVE_WAY = 'the group cannot wait any longer for a snapshot of its own';
 
-export interface FullSyncParts {
+export interface FullSyncDeps {
   readonly host: Host;
   readonly settings: SettingsStore;
   readonly log: Log;
@@ -61,7 +61,7 @@ export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean 
 export class FullSync {
   /** True if a diskless transfer has lost a replica while the memory for snapshots was full, or had to give way. */
   wasTooSlow = false;
-  private readonly parts: FullSyncParts;
+  private readonly deps: FullSyncDeps;
   private readonly replicas: WaitingReplica[];
   private readonly isDiskless: boolean;
   /** The position of the snapshot in the stream, or null before the cut. */
@@ -71,8 +71,8 @@ export class FullSync {
   private hasLostLead = false;
   private isStopped = false;
 
-  constructor(parts: FullSyncParts, replicas: WaitingReplica[], isDiskless: boolean) {
-    this.parts = parts;
+  constructor(deps: FullSyncDeps, replicas: WaitingReplica[], isDiskless: boolean) {
+    this.deps = deps;
     this.replicas = replicas;
     this.isDiskless = isDiskless;
   }
@@ -80,7 +80,7 @@ export class FullSync {
   /** Returns true if the replica gets this snapshot, too. A backup does not join: it must have all that was written before it was asked for. */
   join(replica: WaitingReplica): boolean {
     const { start } = this;
-    const { stream } = this.parts;
+    const { stream } = this.deps;
     if (start === null || this.isDiskless || this.isStopped || replica.options.isRdbOnly) return false;
     if (this.proof !== null) return false;
     if (!canShareSnapshot(replica, this.replicas[0]) || stream.historyName !== start.historyName) return false;
@@ -91,7 +91,7 @@ export class FullSync {
   }
 
   stopIfUnwanted(): void {
-    const { stream, saves } = this.parts;
+    const { stream, saves } = this.deps;
     if (this.start === null || this.replicas.some((one) => stream.replicas.isConnected(one))) return;
     this.isStopped = true;
     saves[SAVE.stop] = 1;
@@ -101,17 +101,17 @@ export class FullSync {
   giveWay(): void {
     if (!this.isDiskless) return;
     this.wasTooSlow = true;
-    this.parts.saves[SAVE.stop] = 1;
+    this.deps.saves[SAVE.stop] = 1;
   }
 
   /** Notes that the server has stopped leading its group. A snapshot whose cut is committed goes on. */
-  noteLostLead(): void {
+  recordLostLead(): void {
     // A later cut may find the server leading again.
     this.hasLostLead = this.proof !== null;
   }
 
   async run(): Promise<void> {
-    const { host, saves, log } = this.parts;
+    const { host, saves, log } = this.deps;
     log.line('notice', `Starting BGSAVE for SYNC with target: ${this.isDiskless ? 'replicas sockets' : 'disk'}`);
     saves[SAVE.begunMs] = host.clock.monotonicMs();
     const errorText = await this.transfer().catch((error: Error) => {
@@ -126,9 +126,9 @@ export class FullSync {
 
   /** Takes the snapshot and passes it to the workers. Returns the error, or ''. */
   private async transfer(): Promise<string> {
-    if (!this.isDiskless && this.parts.dataKeeper()?.isDiskFull()) return 'the disk is too full for a snapshot file';
-    const cut = await this.parts.snapshots.cut(() => this.beginStream());
-    if (cut === null) return this.parts.stream.isStandby ? NOT_LEADER : 'the data set is being loaded';
+    if (!this.isDiskless && this.deps.dataKeeper()?.isDiskFull()) return 'the disk is too full for a snapshot file';
+    const cut = await this.deps.snapshots.cut(() => this.beginStream());
+    if (cut === null) return this.deps.stream.isStandby ? NOT_LEADER : 'the data set is being loaded';
     const shards = cut.roots.map((_, shard) => shard);
     const errorText = this.proof === null ? '' : await this.awaitProof(this.proof);
     if (errorText !== '') {
@@ -144,7 +144,7 @@ export class FullSync {
 
   /** Notes the snapshot's position in the stream, under all latches. Returns false if there is no data to send. */
   private beginStream(): boolean {
-    const { stream, access, dataKeeper } = this.parts;
+    const { stream, access, dataKeeper } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0 || stream.isStandby) return false;
     this.proof = dataKeeper()?.beginProof() ?? null;
     // A backup needs no stream, which would cost each write until repl-backlog-ttl is over.
@@ -157,7 +157,7 @@ export class FullSync {
 
   /** Waits until the cut is committed (rule "only commits leave a group"). Returns the error, or ''. */
   private async awaitProof(isProved: () => boolean): Promise<string> {
-    const { host, saves } = this.parts;
+    const { host, saves } = this.deps;
     const endMs = host.clock.uptimeMs() + PROOF_TIMEOUT_MS;
     while (!this.hasLostLead && !isProved()) {
       if (saves[SAVE.stop] !== 0) return STOPPED;
@@ -171,7 +171,7 @@ export class FullSync {
 
   /** Ends a snapshot that nobody may get. Only the background thread can release the old bytes. */
   private async discard(cut: Cut, shards: number[]): Promise<void> {
-    const { saves, files } = this.parts;
+    const { saves, files } = this.deps;
     const file = this.fileOf(shards);
     saves[SAVE.stop] = 1;
     await this.write(cut, file);
@@ -179,13 +179,13 @@ export class FullSync {
   }
 
   private fileOf(shards: number[]): SaveFile {
-    const { settings } = this.parts;
+    const { settings } = this.deps;
     const finalName = temporaryName(settings, `repl-${process.pid}`);
     return { shards, directory: settings.path('dir'), workingName: temporaryName(settings), finalName };
   }
 
   private async throughFile(cut: Cut, shards: number[]): Promise<string> {
-    const { files } = this.parts;
+    const { files } = this.deps;
     const file = this.fileOf(shards);
     const { errorText, fileBytes } = await this.write(cut, file);
     if (errorText !== '') return errorText;
@@ -200,7 +200,7 @@ export class FullSync {
   }
 
   private async throughPipe(cut: Cut, shards: number[]): Promise<string> {
-    const { settings, access, log } = this.parts;
+    const { settings, access, log } = this.deps;
     const { replicas } = this;
     const pipe = createPipeMemory(replicas.length, PIPE_BYTES);
     for (const [reader, one] of replicas.entries()) this.send(one, { kind: 'pipe', pipe, reader });
@@ -219,7 +219,7 @@ export class FullSync {
   }
 
   private async write(cut: Cut, target: SaveFile | SavePipe): Promise<SaveResult> {
-    const { snapshots, counters } = this.parts;
+    const { snapshots, counters } = this.deps;
     const result = await snapshots.write(cut, [target], true, this.dialect());
     counters[COUNTER.dialectOmissions] += result.lossyKeys;
     return result;
@@ -229,10 +229,10 @@ export class FullSync {
   private dialect(): DialectName {
     const [{ options }] = this.replicas;
     if (isForeignReplica(options)) return this.start!.dialect;
-    return options.isRdbOnly ? dumpDialect(this.parts.settings).name : 'skein';
+    return options.isRdbOnly ? dumpDialect(this.deps.settings).name : 'skein';
   }
 
   private send({ worker, client }: WaitingReplica, step: SyncStep): void {
-    this.parts.supervisor.send(worker, { kind: 'sync-step', client, step });
+    this.deps.supervisor.send(worker, { kind: 'sync-step', client, step });
   }
 }

@@ -1,14 +1,14 @@
 /** Decides when the replicas that wait get a snapshot, and which of them share it. It runs on the acceptor. */
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { WaitingReplica } from '../sync-messages.ts';
-import { canShareSnapshot, FullSync, type FullSyncParts } from './full-sync.ts';
+import { canShareSnapshot, FullSync, type FullSyncDeps } from './full-sync.ts';
 
 /** No full sync begins for this time after a group has demanded a snapshot. It is several times the interval at which the group tries. */
 const GIVE_WAY_MS = 1000;
 
 /** Queues the replicas that need a snapshot, and runs one FullSync at a time. */
 export class FullSyncs {
-  private readonly parts: FullSyncParts;
+  private readonly deps: FullSyncDeps;
   /** The waiting replicas, oldest first. `sinceMs` is an uptime in ms. */
   private waiting: (WaitingReplica & { sinceMs: number })[] = [];
   private running: FullSync | null = null;
@@ -16,8 +16,8 @@ export class FullSyncs {
   private needsFile = false;
   private givesWayUntilMs = 0;
 
-  constructor(parts: FullSyncParts) {
-    this.parts = parts;
+  constructor(deps: FullSyncDeps) {
+    this.deps = deps;
   }
 
   get isRunning(): boolean {
@@ -25,24 +25,24 @@ export class FullSyncs {
   }
 
   add(replica: WaitingReplica): void {
-    this.waiting.push({ ...replica, sinceMs: this.parts.host.clock.uptimeMs() });
+    this.waiting.push({ ...replica, sinceMs: this.deps.host.clock.uptimeMs() });
     this.tick();
   }
 
-  /** See FullSync.noteLostLead. */
-  noteLostLead(): void {
-    this.running?.noteLostLead();
+  /** See FullSync.recordLostLead. */
+  recordLostLead(): void {
+    this.running?.recordLostLead();
   }
 
   /** Lets the group take its snapshot next. Otherwise one slow replica, or a row of fast ones, would let its log grow without a bound. */
   giveWay(): void {
-    this.givesWayUntilMs = this.parts.host.clock.uptimeMs() + GIVE_WAY_MS;
+    this.givesWayUntilMs = this.deps.host.clock.uptimeMs() + GIVE_WAY_MS;
     this.running?.giveWay();
   }
 
   /** Begins the next full sync if one is due. It is called ten times a second, and when a replica has come or gone. */
   tick(): void {
-    const { host, stream, snapshots, access } = this.parts;
+    const { host, stream, snapshots, access } = this.deps;
     this.waiting = this.waiting.filter((one) => stream.replicas.isConnected(one) && this.running?.join(one) !== true);
     if (this.running !== null) return this.running.stopIfUnwanted();
     if (this.waiting.length === 0 || snapshots.running || host.clock.uptimeMs() < this.givesWayUntilMs) return;
@@ -52,18 +52,18 @@ export class FullSyncs {
     const isDiskless = this.isDiskless(group);
     if (isDiskless && this.waitsForMore(first.sinceMs)) return;
     this.waiting = this.waiting.filter((one) => !group.includes(one));
-    host.watch(this.run(new FullSync(this.parts, group, isDiskless)));
+    host.watch(this.run(new FullSync(this.deps, group, isDiskless)));
   }
 
   private isDiskless(group: readonly WaitingReplica[]): boolean {
-    const { settings, dataKeeper } = this.parts;
+    const { settings, dataKeeper } = this.deps;
     const isWanted = (settings.flag('repl-diskless-sync') && !this.needsFile) || dataKeeper()?.isDiskFull() === true;
     return isWanted && group.every(({ options }) => options.takesMarkedEnd);
   }
 
   /** Returns true while a diskless transfer should wait for more replicas. None can join once it has begun. */
   private waitsForMore(sinceMs: number): boolean {
-    const { host, settings } = this.parts;
+    const { host, settings } = this.deps;
     const enough = settings.number('repl-diskless-sync-max-replicas');
     if (enough !== 0 && this.waiting.length >= enough) return false;
     return host.clock.uptimeMs() - sinceMs < settings.number('repl-diskless-sync-delay') * 1000;

@@ -20,14 +20,14 @@ import { REPLICA_STATE } from '../../../storage/backlog/replica-table.ts';
 import type { PeerDialectName } from '../../../storage/keyspace/dialects.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
 import type { SyncStep } from '../sync-messages.ts';
-import { DurableHead, type DurableHeadParts } from './durable-head.ts';
+import { DurableHead, type DurableHeadDeps } from './durable-head.ts';
 import type { SnapshotSource } from './snapshot-sources.ts';
 
 const CHUNK_BYTES = 256 * 1024;
 /** Other clients get their turn after this number of chunks. */
 const CHUNKS_PER_TURN = 16;
 
-export interface ReplicaFeedParts extends DurableHeadParts {
+export interface ReplicaFeedDeps extends DurableHeadDeps {
   readonly host: Pick<Host, 'soon' | 'clock'>;
   readonly settings: SettingsStore;
   readonly limits: ConnectionLimits;
@@ -53,7 +53,7 @@ interface Replica {
  * history.
  */
 export class ReplicaFeed implements ReplicaFeedLink {
-  private readonly parts: ReplicaFeedParts;
+  private readonly deps: ReplicaFeedDeps;
   private readonly replica: Replica;
   private readonly head: DurableHead;
   /** The buffer is filled only while the connection has no unsent bytes, so one is enough. */
@@ -71,15 +71,15 @@ export class ReplicaFeed implements ReplicaFeedLink {
   private progressMs = 0;
   private behindSinceMs = 0;
 
-  constructor(parts: ReplicaFeedParts, replica: Replica) {
-    this.parts = parts;
+  constructor(deps: ReplicaFeedDeps, replica: Replica) {
+    this.deps = deps;
     this.replica = replica;
-    this.head = new DurableHead(parts);
+    this.head = new DurableHead(deps);
   }
 
   /** Begins a partial synchronization. Returns false if the backlog does not have the offset at which the replica wants to continue. */
   resume(request: SyncRequest): boolean {
-    const { log, control } = this.parts;
+    const { log, control } = this.deps;
     const { index, options, name } = this.replica;
     // These are read first: if they change meanwhile, the replica is disconnected.
     const { historyName } = log;
@@ -108,7 +108,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   sendSnapshot(snapshot: SnapshotSource): void {
-    const { log, host } = this.parts;
+    const { log, host } = this.deps;
     this.snapshot = snapshot;
     this.lines += snapshot.header;
     this.phase = 'snapshot';
@@ -125,7 +125,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
       this.continueSoon();
     }
     if (this.phase !== 'stream') return;
-    const { log, control } = this.parts;
+    const { log, control } = this.deps;
     log.acknowledge(index, offset, synced, session.nowMs);
     if (log.replicas.setStopped(index, hasStopped)) control.send({ kind: 'replicas-changed' });
   }
@@ -145,7 +145,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   private continueSoon(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
-    this.parts.host.soon(() => {
+    this.deps.host.soon(() => {
       this.isScheduled = false;
       this.continue();
     });
@@ -156,7 +156,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const isStream = this.phase === 'stream' && this.lines === '';
     const bytes = isStream ? this.readStream() : this.lines === '' ? this.readSnapshot() : this.readLines();
     if (bytes <= 0) return false;
-    this.parts.counters[COUNTER.replicaOutputBytes] += bytes;
+    this.deps.counters[COUNTER.replicaOutputBytes] += bytes;
     peer.stream(this.buf, 0, bytes);
     // A thread that appends meanwhile wakes this one. Without this stop, the loop would chase small writes.
     return !isStream || bytes === CHUNK_BYTES;
@@ -172,13 +172,13 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const { snapshot } = this;
     if (snapshot === null) return 0;
     const bytes = snapshot.read(this.buf);
-    this.progressMs = this.parts.host.clock.monotonicMs();
+    this.progressMs = this.deps.host.clock.monotonicMs();
     if (snapshot.isComplete) this.endSnapshot(snapshot);
     return bytes;
   }
 
   private endSnapshot(snapshot: SnapshotSource): void {
-    const { log, control } = this.parts;
+    const { log, control } = this.deps;
     const { index, name, options } = this.replica;
     snapshot.close();
     this.snapshot = null;
@@ -191,7 +191,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   private readStream(): number {
-    const { log } = this.parts;
+    const { log } = this.deps;
     const { index } = this.replica;
     const cursor = log.replicas.cursor(index);
     const end = this.head.now();
@@ -200,19 +200,19 @@ export class ReplicaFeed implements ReplicaFeedLink {
     if (this.isOfOldHistory()) return 0;
     if (bytes < 0) this.drop('the stream no longer has what it needs');
     else log.advance(index, cursor + bytes);
-    if (!this.replica.options.isSkein) this.parts.counters[COUNTER.dialectOmissions] += log.takeWrapped();
+    if (!this.replica.options.isSkein) this.deps.counters[COUNTER.dialectOmissions] += log.takeWrapped();
     return bytes;
   }
 
   // ---- limits
 
   private isOfOldHistory(): boolean {
-    return this.historyName !== '' && this.historyName !== this.parts.log.historyName;
+    return this.historyName !== '' && this.historyName !== this.deps.log.historyName;
   }
 
   private check(peer: Peer): void {
     if (this.isOfOldHistory()) this.drop('the stream has a new id');
-    else if (this.parts.log.isStopped) this.drop('this server cannot apply the data of its own master');
+    else if (this.deps.log.isStopped) this.drop('this server cannot apply the data of its own master');
     else if (this.snapshot !== null && this.snapshot.errorText !== '') this.drop(this.snapshot.errorText);
     else if (this.phase !== 'stream' || peer.unsentBytes > 0) this.checkLag();
     else this.behindSinceMs = 0;
@@ -220,7 +220,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
 
   /** Enforces client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is kept anyway. */
   private checkLag(): void {
-    const { log, limits, host, counters } = this.parts;
+    const { log, limits, host, counters } = this.deps;
     const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];
     const bytes = log.headNow() - log.replicas.cursor(this.replica.index);
     const nowMs = host.clock.monotonicMs();
@@ -239,7 +239,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     else if (this.isSilent(nowMs)) {
       const { session, name } = this.replica;
       const kind = this.phase === 'snapshot' ? 'full sync' : 'streaming sync';
-      this.parts.control.logAt('warning', `Disconnecting timedout replica (${kind}): ${name}`);
+      this.deps.control.logAt('warning', `Disconnecting timedout replica (${kind}): ${name}`);
       session.peer?.close();
     }
     this.continue();
@@ -247,7 +247,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
 
   private isSilent(nowMs: number): boolean {
     const { session, usesPsync } = this.replica;
-    const timeoutMs = this.parts.settings.number('repl-timeout') * 1000;
+    const timeoutMs = this.deps.settings.number('repl-timeout') * 1000;
     if (this.phase === 'snapshot') return session.peer!.unsentBytes > 0 && nowMs - this.progressMs > timeoutMs;
     // A replica that loads its snapshot sends empty lines.
     return (usesPsync || this.phase === 'sent') && nowMs - Math.max(session.nowMs, this.progressMs) > timeoutMs;
@@ -258,14 +258,14 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const { peer } = this.replica.session;
     const reason = `its snapshot is not complete: ${errorText}`;
     if (this.hasCut || peer === null) return this.drop(reason);
-    this.parts.control.logAt('warning', `Replica ${this.replica.name} is disconnected: ${reason}`);
+    this.deps.control.logAt('warning', `Replica ${this.replica.name} is disconnected: ${reason}`);
     const line = Buffer.from(`-NOMASTERLINK Can't SYNC: ${errorText}. Try again\r\n`);
     peer.passOn(line, 0, line.length);
     peer.endAfterOutput();
   }
 
   private drop(reason: string): void {
-    this.parts.control.logAt('warning', `Replica ${this.replica.name} is disconnected: ${reason}`);
+    this.deps.control.logAt('warning', `Replica ${this.replica.name} is disconnected: ${reason}`);
     this.replica.session.peer?.close();
   }
 

@@ -9,7 +9,7 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { attachFeed, replicaClient } from '../replica-client.ts';
 import type { SyncStep } from '../sync-messages.ts';
 import { ForwardedReplica, requestCommands } from './forwarded-replica.ts';
-import { ReplicaFeed, type ReplicaFeedParts } from './replica-feed.ts';
+import { ReplicaFeed, type ReplicaFeedDeps } from './replica-feed.ts';
 import { FileSource, PipeSource } from './snapshot-sources.ts';
 import { adaptDialect, dialectWarning, mayFollow } from './stream-dialect.ts';
 
@@ -18,7 +18,7 @@ const NO_HISTORY = '?';
 const TOO_MANY = 'ERR there are too many replicas';
 const NO_LEADER = "NOMASTERLINK Can't SYNC: this member reaches no leader of its group. Try again";
 
-export interface ReplicaFeedsParts extends ReplicaFeedParts {
+export interface ReplicaFeedsDeps extends ReplicaFeedDeps {
   readonly files: Files;
   readonly access: ShardAccess;
   readonly worker: number;
@@ -26,24 +26,24 @@ export interface ReplicaFeedsParts extends ReplicaFeedParts {
 
 /** Keeps a ReplicaFeed for each replica of one worker, and passes the steps of full synchronizations on to them. */
 export class ReplicaFeeds {
-  private readonly parts: ReplicaFeedsParts;
+  private readonly deps: ReplicaFeedsDeps;
   /** The feeds, by the id of the connection. */
   private readonly feeds = new Map<number, ReplicaFeed>();
   private readonly forwarded = new Set<ForwardedReplica>();
 
-  constructor(parts: ReplicaFeedsParts) {
-    this.parts = parts;
+  constructor(deps: ReplicaFeedsDeps) {
+    this.deps = deps;
   }
 
   /** Makes the client a replica. `request` is null if it has sent SYNC. Returns an error or null. */
   begin(session: Session, options: ReplicaOptions, request: SyncRequest | null): string | null {
-    const { log, worker, control, counters } = this.parts;
+    const { log, worker, control, counters } = this.deps;
     const ip = options.ip || hostOf(session.addr);
     const name = `${ip}:${options.port}`;
     const index = this.admit(session, ip, options, request);
     if (typeof index === 'string') return index;
     const onEnd = (): void => this.forget(session, index, name);
-    const feed = new ReplicaFeed(this.parts, { session, index, name, options, usesPsync: request !== null, onEnd });
+    const feed = new ReplicaFeed(this.deps, { session, index, name, options, usesPsync: request !== null, onEnd });
     this.feeds.set(session.id, feed);
     attachFeed(session, feed);
     log.countFeeder(worker, 1);
@@ -68,17 +68,17 @@ export class ReplicaFeeds {
     const tunnel = session.server.placement?.openTunnel(session, requestCommands(options, request)) ?? null;
     if (tunnel === null) return NO_LEADER;
     attachFeed(session, new ForwardedReplica(session, tunnel, options.isRdbOnly, this.forwarded));
-    this.parts.control.log(`Replica ${session.addr} asks for synchronization, and is passed on to the leader`);
+    this.deps.control.log(`Replica ${session.addr} asks for synchronization, and is passed on to the leader`);
     return null;
   }
 
   /** Enters a replica into the table, if the stream has or can take a dialect that it reads. Returns its index, or an error. */
   private admit(session: Session, ip: string, options: ReplicaOptions, request: SyncRequest | null): number | string {
-    const { log, control } = this.parts;
+    const { log, control } = this.deps;
     const isForeign = isForeignReplica(options);
     if (isForeign) {
       const continues = (): boolean => request !== null && log.canResume(request.id, request.position, true);
-      adaptDialect(this.parts, options, continues());
+      adaptDialect(this.deps, options, continues());
       // A snapshot counts what it lacks. The records from before it concern only other replicas.
       if (!continues() && !log.replicas.hasForeign) log.takeWrapped();
     }
@@ -98,7 +98,7 @@ export class ReplicaFeeds {
   }
 
   private forget(session: Session, index: number, name: string): void {
-    const { log, worker, control } = this.parts;
+    const { log, worker, control } = this.deps;
     this.feeds.delete(session.id);
     replicaClient(session).feed = null;
     session.readsStream = false;
@@ -115,7 +115,7 @@ export class ReplicaFeeds {
     if (step.kind === 'failed') return feed?.fail(step.errorText);
     const source =
       step.kind === 'file'
-        ? new FileSource(this.parts.files, step.fd, step.bytes)
+        ? new FileSource(this.deps.files, step.fd, step.bytes)
         : new PipeSource(step.pipe, step.reader);
     if (feed === undefined) source.close();
     else feed.sendSnapshot(source);

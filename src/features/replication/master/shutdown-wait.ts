@@ -10,7 +10,7 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 
 const POLL_MS = 2;
 
-export interface ShutdownWaitParts {
+export interface ShutdownWaitDeps {
   readonly host: Host;
   readonly settings: SettingsStore;
   readonly log: Log;
@@ -20,16 +20,16 @@ export interface ShutdownWaitParts {
 
 /** The step of a shutdown that lets replicas catch up. It logs those that still lag at its end. */
 export class ShutdownWait {
-  private readonly parts: ShutdownWaitParts;
+  private readonly deps: ShutdownWaitDeps;
   private state: 'idle' | 'waiting' | 'hurried' | 'aborted' = 'idle';
 
-  constructor(parts: ShutdownWaitParts) {
-    this.parts = parts;
+  constructor(deps: ShutdownWaitDeps) {
+    this.deps = deps;
   }
 
   /** Waits for MIGRATE and the replicas. Returns false if the shutdown was aborted. Writes stay paused until `release`. */
   async wait(): Promise<boolean> {
-    const { host, settings, stream, clientPause } = this.parts;
+    const { host, settings, stream, clientPause } = this.deps;
     if (stream.follows || (this.online().length === 0 && !clientPause.isMovingKeys)) return true;
     this.state = 'waiting';
     stream.shutdownMs = host.clock.monotonicMs() + settings.number('shutdown-timeout') * 1000;
@@ -45,7 +45,7 @@ export class ShutdownWait {
   }
 
   private finish(offset: number): boolean {
-    const { log } = this.parts;
+    const { log } = this.deps;
     const isAborted = this.state === 'aborted';
     this.state = 'idle';
     if (isAborted) return false;
@@ -57,7 +57,7 @@ export class ShutdownWait {
   }
 
   private online(): ReplicaStats[] {
-    return this.parts.stream.replicas.all().filter(({ isOnline }) => isOnline);
+    return this.deps.stream.replicas.all().filter(({ isOnline }) => isOnline);
   }
 
   private lagging(offset: number): ReplicaStats[] {
@@ -73,7 +73,7 @@ export class ShutdownWait {
 
   /** Ends the pause of writes, because the server goes on. */
   release(): void {
-    this.parts.stream.shutdownMs = 0;
-    this.parts.clientPause.release(this);
+    this.deps.stream.shutdownMs = 0;
+    this.deps.clientPause.release(this);
   }
 }

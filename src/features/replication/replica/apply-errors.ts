@@ -51,14 +51,14 @@ export class ApplyErrors {
     // A failed full sync may have dropped the data, and its offset with it.
     applyError.set(reason, Math.max(replication.headNow(), applyError.exists ? applyError.offset : 0));
     refuseStaleReads(settings, access, replication);
-    replication.link.news.noteApplyError(applyError.text);
+    replication.link.news.recordApplyError(applyError.text);
     control.logAt('warning', `Replication has stopped: ${applyError.text}. ${ADVICE}`);
     const content = Buffer.from(`${applyError.offset} ${applyError.text}\n`, 'latin1');
     this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
   }
 
   /** Ends the state if the replica has now applied the stream beyond the offset of the error. */
-  noteApplied(offset: number): void {
+  recordApplied(offset: number): void {
     const { applyError } = this.worker.replication;
     if (applyError.exists && offset > applyError.offset) this.end('the stream could be applied this time');
   }
@@ -76,7 +76,7 @@ export class ApplyErrors {
     if (!replication.applyError.exists) return;
     this.changeFile(() => systemFiles.remove(filePath(settings)));
     replication.applyError.clear();
-    replication.link.news.noteApplyError('');
+    replication.link.news.recordApplyError('');
     refuseStaleReads(settings, access, replication);
     control.logAt('warning', `The replication error is cleared: ${reason}`);
   }

@@ -10,7 +10,7 @@ import type { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { INTEREST } from '../../../storage/shard/shared-memory.ts';
-import type { MasterCommandsParts } from './master-commands.ts';
+import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
 
 /** Commands with longer arguments run alone, because they keep the latches longer. */
@@ -30,13 +30,13 @@ function fits(command: Command | null, args: Args): boolean {
 export class MasterBatch {
   /** Where the reply of the last command begins. */
   lastReplyAt = 0;
-  private readonly parts: MasterCommandsParts;
+  private readonly deps: MasterCommandsDeps;
   private readonly pipeline: PipelineReader;
   private readonly errors: MasterErrors;
 
-  constructor(parts: MasterCommandsParts, pipeline: PipelineReader, errors: MasterErrors) {
+  constructor(deps: MasterCommandsDeps, pipeline: PipelineReader, errors: MasterErrors) {
     this.errors = errors;
-    this.parts = parts;
+    this.deps = deps;
     this.pipeline = pipeline;
   }
 
@@ -45,7 +45,7 @@ export class MasterBatch {
    * command must run alone. The batch ends after a command that fails, and the stream before it if the replica stops there.
    */
   run(from: number, buf: Buffer, start: number): number {
-    const { executor, transactions, reply, log, session } = this.parts;
+    const { executor, transactions, reply, log, session } = this.deps;
     const { commands, args, ends } = this.pipeline;
     const to = this.latch(from);
     if (to === from) return from;
@@ -69,7 +69,7 @@ export class MasterBatch {
 
   /** Takes the latches for the commands from the index `from` on. Returns the index after the last of them, or `from` if it has taken none. */
   private latch(from: number): number {
-    const { executor, transactions, reply, session } = this.parts;
+    const { executor, transactions, reply, session } = this.deps;
     const { commands, args, count } = this.pipeline;
     const { atomicBatch } = transactions;
     const { ctx } = executor;
@@ -92,7 +92,7 @@ export class MasterBatch {
   }
 
   private step(command: Command, args: Args): void {
-    const { executor, reply, session } = this.parts;
+    const { executor, reply, session } = this.deps;
     const { ctx } = executor;
     ctx.hashes[command.firstKey] = args.keyHash;
     ctx.held[0] = ctx.shardOfArg[command.firstKey] = args.keyShard;

@@ -69,7 +69,7 @@ export class MasterClient {
   /** Runs the commands that have come, for about `turnMs` at most. Returns true if it needs more input. Throws LinkError. */
   apply(turnMs = TURN_MS): boolean {
     const { socket, worker } = this;
-    worker.replication.link.noteRead(this.offset + socket.bytes);
+    worker.replication.link.recordRead(this.offset + socket.bytes);
     if (this.hasStopped) this.discardInput();
     const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.isKilled && !this.waitsForDisk();
     if (!mayRun) this.commands.leavePriority();
@@ -104,7 +104,7 @@ export class MasterClient {
     worker.clientRecords.countRead(this.session.record, bytes);
     if (bytes > 0) this.endBatch();
     if (this.hasStopped) this.acknowledge();
-    else if (bytes > 0) this.applyErrors.noteApplied(worker.replication.headNow());
+    else if (bytes > 0) this.applyErrors.recordApplied(worker.replication.headNow());
     if (commands.stop === STOP.malformed) {
       this.applyErrors.report(`the stream of the master cannot be read: ${commands.reader.error}`);
       throw new LinkError(commands.reader.error);
@@ -129,7 +129,7 @@ export class MasterClient {
     clientRecords.countCommands(record, this.session.takeNewCommands());
     dispatcher.publish();
     // After a promotion the head belongs to another history.
-    if (replication.follows) replication.link.news.noteApplied(replication.headNow());
+    if (replication.follows) replication.link.news.recordApplied(replication.headNow());
   }
 
   /** Acknowledges as soon as more is synced, because a client of the master may be in WAITAOF (rule "register, then check again"). */

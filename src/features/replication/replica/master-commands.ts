@@ -66,7 +66,7 @@ function writesDatabase(command: Command): boolean {
   return command.isScript || command.fullName === 'flushdb' || (command.isWrite && command.spec.keys.length > 0);
 }
 
-export interface MasterCommandsParts {
+export interface MasterCommandsDeps {
   readonly executor: Executor;
   readonly transactions: Transactions;
   readonly scripting: ScriptRuntime;
@@ -88,7 +88,7 @@ export interface MasterCommandsParts {
 export class MasterCommands implements OwingClient {
   readonly reader = new RequestReader();
   stop: number = STOP.input;
-  private readonly parts: MasterCommandsParts;
+  private readonly deps: MasterCommandsDeps;
   private readonly applier: RecordApplier;
   private readonly pipeline: PipelineReader;
   private readonly batch: MasterBatch;
@@ -110,25 +110,25 @@ export class MasterCommands implements OwingClient {
   /** The database that the master has selected, if this server does not have it; else -1. Its writes must not reach another one. */
   private missingDb = -1;
 
-  constructor(parts: MasterCommandsParts) {
-    const { commands } = parts.executor;
-    this.parts = parts;
-    this.applier = new RecordApplier(parts.executor, FROM_SERVER);
+  constructor(deps: MasterCommandsDeps) {
+    const { commands } = deps.executor;
+    this.deps = deps;
+    this.applier = new RecordApplier(deps.executor, FROM_SERVER);
     // The setting rename-command concerns only clients.
-    this.pipeline = new PipelineReader(parts.executor, { lookup: (args) => commands.lookupOwn(args) }, BATCH_COMMANDS);
-    this.errors = new MasterErrors(parts.reply);
-    this.undo = new MasterUndo(parts, this.errors);
-    this.batch = new MasterBatch(parts, this.pipeline, this.errors);
+    this.pipeline = new PipelineReader(deps.executor, { lookup: (args) => commands.lookupOwn(args) }, BATCH_COMMANDS);
+    this.errors = new MasterErrors(deps.reply);
+    this.undo = new MasterUndo(deps, this.errors);
+    this.batch = new MasterBatch(deps, this.pipeline, this.errors);
     // The master sends no SELECT where it continues.
-    const db = Math.max(parts.log.database, 0);
-    if (this.hasDatabase(db)) parts.session.db = db;
+    const db = Math.max(deps.log.database, 0);
+    if (this.hasDatabase(db)) deps.session.db = db;
     else this.missingDb = db;
     // The master has accepted the command already.
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
   get db(): number {
-    return this.missingDb < 0 ? this.parts.session.db : this.missingDb;
+    return this.missingDb < 0 ? this.deps.session.db : this.missingDb;
   }
 
   get hasFailed(): boolean {
@@ -137,7 +137,7 @@ export class MasterCommands implements OwingClient {
 
   /** Runs commands from the beginning of `input`, at most until the uptime `endMs`. Returns their length in bytes, and sets `stop`. */
   run(input: Buffer, endMs: number): number {
-    const { executor, session } = this.parts;
+    const { executor, session } = this.deps;
     const { ctx } = executor;
     this.pos = 0;
     this.endMs = endMs;
@@ -145,16 +145,16 @@ export class MasterCommands implements OwingClient {
     ctx.session = session;
     ctx.reads?.begin(session, false);
     this.leavePriority();
-    this.errors.areIgnored = this.parts.ignoresErrors();
+    this.errors.areIgnored = this.deps.ignoresErrors();
     this.stop = this.runInput(input);
     this.applier.endTurn();
-    this.errors.report(this.parts.failed);
+    this.errors.report(this.deps.failed);
     this.pipeline.dropLongBuffers();
     return this.pos;
   }
 
   private runInput(input: Buffer): number {
-    const { executor, evictor, session, log, stateBits } = this.parts;
+    const { executor, evictor, session, log, stateBits } = this.deps;
     while (this.pos < input.length) {
       const bits = (executor.gateBits = stateBits() & PROCESS_BITS);
       const isReplica = (bits & STATE.replica) !== 0 && log.link.state === LINK.connected;
@@ -172,7 +172,7 @@ export class MasterCommands implements OwingClient {
 
   /** Returns DONE, or BUSY or GATE of the first command that has not run. */
   private runPipeline(input: Buffer): Verdict {
-    const { reply, executor } = this.parts;
+    const { reply, executor } = this.deps;
     const { commands, args, ends, count } = this.pipeline;
     for (let i = 0; i < count; ) {
       const mark = reply.mark();
@@ -195,9 +195,9 @@ export class MasterCommands implements OwingClient {
 
   /** Runs or queues one command, whose frame is input[pos, end). */
   private runAlone(named: Command | null, sent: Args, input: Buffer, end: number): Verdict {
-    const { executor, transactions, session, log } = this.parts;
+    const { executor, transactions, session, log } = this.deps;
     const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
-    if (args !== sent && this.attempts === 0) log.noteWrapped(1);
+    if (args !== sent && this.attempts === 0) log.markWrapped(1);
     const command = this.checked(args === sent ? named : executor.commands.lookupOwn(args), args);
     const { multi } = session;
     if (multi === null && command?.isScript === true) return this.runScript(command, args, input, end);
@@ -214,7 +214,7 @@ export class MasterCommands implements OwingClient {
 
   /** Returns the command if it can run. Returns null for an empty or a skipped one, and after it has noted an error. */
   private checked(command: Command | null, args: Args): Command | null {
-    if (args.count === 0 || (command === null && this.parts.unknownTypes.skipsRecord(null, args, this.db))) return null;
+    if (args.count === 0 || (command === null && this.deps.unknownTypes.skipsRecord(null, args, this.db))) return null;
     if (command === null || command.isContainer) {
       this.errors.add(args.text(0).slice(0, 128), 'ERR unknown command');
       return null;
@@ -235,13 +235,13 @@ export class MasterCommands implements OwingClient {
   }
 
   private hasDatabase(db: number): boolean {
-    const { placement, databases } = this.parts.session.server;
+    const { placement, databases } = this.deps.session.server;
     return db >= 0 && db < (placement?.splitsBySlot ? 1 : databases);
   }
 
   /** Runs a script, which masters before Redis 7 can send instead of its effects. It runs as a transaction, so a failure leaves nothing behind. */
   private runScript(command: Command, args: Args, input: Buffer, end: number): Verdict {
-    const { executor, transactions, session } = this.parts;
+    const { executor, transactions, session } = this.deps;
     session.multi = newTransaction();
     transactions.queue(session, session.multi, command, args, command.flagBits);
     const outcome = this.exec(executor.commands.lookupOwn(EXEC)!, EXEC, input, end);
@@ -250,7 +250,7 @@ export class MasterCommands implements OwingClient {
   }
 
   private exec(command: Command, args: Args, input: Buffer, end: number): Verdict {
-    const { session, log, reply } = this.parts;
+    const { session, log, reply } = this.deps;
     const { queued } = this;
     const commands = session.multi!.commands.slice();
     const before = queued.pos;
@@ -268,7 +268,7 @@ export class MasterCommands implements OwingClient {
 
   /** Puts a finished command into the stream if it took no latch, and so is not there yet. Returns `outcome`. */
   private settle(outcome: Verdict): Verdict {
-    const { log } = this.parts;
+    const { log } = this.deps;
     if (outcome === DONE) log.putOwed();
     else log.owed.clear();
     return outcome;
@@ -279,7 +279,7 @@ export class MasterCommands implements OwingClient {
   }
 
   private call(command: Command, args: Args): Verdict {
-    const { executor, session, reply } = this.parts;
+    const { executor, session, reply } = this.deps;
     const { server } = session;
     const mark = (this.replyAt = reply.pos);
     this.running = command;
@@ -297,11 +297,11 @@ export class MasterCommands implements OwingClient {
   }
 
   private execute(command: Command, args: Args, priority: boolean): Verdict {
-    const { transactions, session, reply } = this.parts;
+    const { transactions, session, reply } = this.deps;
     if (session.multi !== null)
       return transactions.run(session, command, true, priority, this.errors.areIgnored ? null : this.undo);
     if (command.fullName === 'replconf') {
-      if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.parts.askedForAck();
+      if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.deps.askedForAck();
     } else if (command.session !== null) {
       command.session(session, args, reply);
     } else {
@@ -315,7 +315,7 @@ export class MasterCommands implements OwingClient {
 
   /** Runs a command with a long payload. Returns GATE if the turn is over, and the value is not complete yet. */
   private runWithBuild(command: Command, args: Args): Verdict {
-    const { executor, session, reply } = this.parts;
+    const { executor, session, reply } = this.deps;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
     const built = this.applier.buildAhead(build, this.wantsPriority, () => {
       this.attempts = 0;
@@ -328,19 +328,19 @@ export class MasterCommands implements OwingClient {
   }
 
   private endBuild(): void {
-    endBuild(this.parts.executor, this.build, this.parts.session.server.cleanup);
+    endBuild(this.deps.executor, this.build, this.deps.session.server.cleanup);
     this.build = null;
   }
 
   /** Cleans up after the connection is lost: the rest of an open transaction will not come. */
   close(): void {
-    this.parts.session.leave();
+    this.deps.session.leave();
     this.endBuild();
     this.leavePriority();
   }
 
   /** Gives up the priority for latches, because no command waits for them now. WaitingCommands passes it on. */
   leavePriority(): void {
-    this.parts.executor.latching.keepsPriority = false;
+    this.deps.executor.latching.keepsPriority = false;
   }
 }

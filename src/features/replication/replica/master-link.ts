@@ -80,7 +80,7 @@ export class MasterLink {
     this.fullSyncs = 0;
     this.isHandedOver = false;
     this.disconnect();
-    if (master === '') return replication.link.noteDown(0);
+    if (master === '') return replication.link.recordDown(0);
     replication.link.begin();
     this.connect();
   }
@@ -90,7 +90,7 @@ export class MasterLink {
     this.phase = phase;
     replication.link.moveTo(SHOWN[phase.name]);
     refuseStaleReads(settings, access, replication);
-    replication.link.news.noteState();
+    replication.link.news.recordState();
   }
 
   /** Runs `work`, and ends the connection on a LinkError. After REPLICAOF on any thread it does nothing, because `follow` comes soon. */
@@ -122,7 +122,7 @@ export class MasterLink {
         },
         received: () => {
           this.silentSeconds = 0;
-          replication.link.noteInput(host.clock.monotonicMs());
+          replication.link.recordInput(host.clock.monotonicMs());
           this.continue();
         },
         lost: (reason) => this.lost(reason),
@@ -145,7 +145,7 @@ export class MasterLink {
     if (phase.name === 'snapshot') phase.receiver.abandon();
     if (phase.name === 'online') {
       phase.client.close();
-      worker.replication.link.noteDown(worker.host.clock.monotonicMs());
+      worker.replication.link.recordDown(worker.host.clock.monotonicMs());
     }
     this.enter({ name: 'down' });
   }
@@ -154,7 +154,7 @@ export class MasterLink {
     const { control, replication } = this.worker;
     const what = this.phase.name === 'online' ? 'Connection with master lost' : 'Sync with master failed';
     control.logAt('warning', `${what}: ${reason}`);
-    replication.link.news.noteFailure(reason, this.phase.name !== 'connecting');
+    replication.link.news.recordFailure(reason, this.phase.name !== 'connecting');
     this.disconnect();
     if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
       control.send({ kind: 'handed-over', errorText: reason });
@@ -198,7 +198,7 @@ export class MasterLink {
     const { phase } = this;
     if (phase.name === 'snapshot') {
       if (phase.receiver.take(socket)) this.enter({ name: 'loading' });
-      this.worker.replication.link.noteSync(phase.receiver.received, phase.receiver.total);
+      this.worker.replication.link.recordSync(phase.receiver.received, phase.receiver.total);
     }
     socket.regulate(phase.name === 'online' && phase.client.apply());
   };
@@ -217,7 +217,7 @@ export class MasterLink {
     }
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
-      replication.link.noteSync(0, 0);
+      replication.link.recordSync(0, 0);
       this.fullSyncs++;
       this.hasCostSnapshot = true;
       return this.enter({ name: 'header', start });
@@ -265,7 +265,7 @@ export class MasterLink {
     this.fullSyncs = 0;
     this.enter({ name: 'online', client });
     const { replication } = this.worker;
-    replication.link.news.noteUp(replication.id, replication.headNow());
+    replication.link.news.recordUp(replication.id, replication.headNow());
     client.acknowledge();
   }
 

@@ -7,7 +7,7 @@ import type { Transaction } from '../../../engine/api/transaction.ts';
 import { BatchUndo } from '../../../engine/dispatch/batch-undo.ts';
 import type { TransactionGuard } from '../../../engine/dispatch/transactions.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
-import type { MasterCommandsParts } from './master-commands.ts';
+import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
 import type { CommandInfo } from '../../../engine/api/command-info.ts';
 
@@ -15,21 +15,21 @@ const changesLibraries = (command: CommandInfo): boolean => command.isWrite && c
 
 /** Guards one transaction at a time, under its latches. `undo` restores the function libraries, too. */
 export class MasterUndo implements TransactionGuard {
-  private readonly parts: MasterCommandsParts;
+  private readonly deps: MasterCommandsDeps;
   private readonly errors: MasterErrors;
   private readonly shards: BatchUndo;
   private changes = 0;
   /** The function libraries before the transaction, which are not in the shards. Null if it does not change them. */
   private libraries: Buffer[] | null = null;
 
-  constructor(parts: MasterCommandsParts, errors: MasterErrors) {
-    this.parts = parts;
+  constructor(deps: MasterCommandsDeps, errors: MasterErrors) {
+    this.deps = deps;
     this.errors = errors;
-    this.shards = new BatchUndo(parts.executor.ctx, parts.transactions.atomicBatch);
+    this.shards = new BatchUndo(deps.executor.ctx, deps.transactions.atomicBatch);
   }
 
   begin({ commands }: Transaction): void {
-    const { executor, scripting } = this.parts;
+    const { executor, scripting } = this.deps;
     this.shards.begin();
     this.changes = executor.ctx.counters[COUNTER.changes];
     this.libraries = commands.some(changesLibraries) ? scripting.store.libraryPayloads() : null;
@@ -46,7 +46,7 @@ export class MasterUndo implements TransactionGuard {
   }
 
   undo(): void {
-    const { executor, scripting } = this.parts;
+    const { executor, scripting } = this.deps;
     executor.large.dropReplies();
     this.shards.undo();
     executor.ctx.counters[COUNTER.changes] = this.changes;

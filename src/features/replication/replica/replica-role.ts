@@ -4,18 +4,18 @@ import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { switchRole } from './role-switch.ts';
 
-type ReplicaRoleParts = Pick<Acceptor, 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
+type ReplicaRoleDeps = Pick<Acceptor, 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
 
 /** Applies the setting replicaof under all latches, and then tells the workers. */
 export class ReplicaRole {
-  private readonly parts: ReplicaRoleParts;
+  private readonly deps: ReplicaRoleDeps;
   /** The last applied value of the setting replicaof: `host port`, or ''. */
   private master = '';
   /** Changes run one after the other. */
   private last: Promise<void> = Promise.resolve();
 
-  constructor(parts: ReplicaRoleParts) {
-    this.parts = parts;
+  constructor(deps: ReplicaRoleDeps) {
+    this.deps = deps;
   }
 
   /** Updates the role after the setting replicaof, or one that belongs to it, has changed. */
@@ -25,7 +25,7 @@ export class ReplicaRole {
   }
 
   private async followNow(): Promise<void> {
-    const { settings, access, stream, supervisor, log } = this.parts;
+    const { settings, access, stream, supervisor, log } = this.deps;
     await underAllLatchesSoon(access, () => switchRole(settings, access, stream));
     const master = settings.text('replicaof');
     const hasChanged = master !== this.master;

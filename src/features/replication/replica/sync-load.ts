@@ -9,7 +9,7 @@ import {
   type LoadSteps,
   loadSteps,
   type RdbLoaded,
-  type RdbLoadParts,
+  type RdbLoadDeps,
   rdbLoadSteps,
   WAITS,
 } from '../../../storage/files/rdb-load.ts';
@@ -23,7 +23,7 @@ import type { SyncFailure, SyncLoaded, SyncSource } from '../sync-messages.ts';
 
 const FREED_PER_STEP = 256;
 
-export interface SyncLoadParts extends RdbLoadParts {
+export interface SyncLoadDeps extends RdbLoadDeps {
   sumShare: SumShare;
   /** The number of the worker. */
   reader: number;
@@ -35,13 +35,13 @@ export interface SyncLoadParts extends RdbLoadParts {
 }
 
 /** Loads the worker's share in steps. A snapshot that cannot be loaded is returned as a failure, not thrown: the server goes on. */
-export function* syncLoadSteps(source: SyncSource, given: SyncLoadParts): LoadSteps<SyncLoaded> {
+export function* syncLoadSteps(source: SyncSource, given: SyncLoadDeps): LoadSteps<SyncLoaded> {
   const libraries: string[] = [];
-  const parts = { ...given, firstDb: given.spaces[0].databases, library: (code: string) => void libraries.push(code) };
-  if (parts.freesFirst) yield* freeDropped(parts);
+  const deps = { ...given, firstDb: given.spaces[0].databases, library: (code: string) => void libraries.push(code) };
+  if (deps.freesFirst) yield* freeDropped(deps);
   try {
     const steps =
-      typeof source === 'string' ? rdbLoadSteps(source, parts) : pipeSteps(new BroadcastPipe(source), parts);
+      typeof source === 'string' ? rdbLoadSteps(source, deps) : pipeSteps(new BroadcastPipe(source), deps);
     return { loaded: yield* steps, libraries };
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof FileTooLargeError;
@@ -56,15 +56,15 @@ function causeOf(error: Error): SyncFailure['cause'] {
   return error instanceof UnknownDataError || error instanceof FileTooLargeError ? 'unsupported' : 'other';
 }
 
-function* pipeSteps(pipe: BroadcastPipe, parts: SyncLoadParts): LoadSteps<RdbLoaded> {
-  const maxBytes = parts.hasDirectory ? MAX_ENTRY_BYTES.withFiles : MAX_ENTRY_BYTES.withoutFiles;
-  const reader = new RdbPipeReader(pipe, parts.reader, parts.sumShare, () => parts.wakeWorker(0), maxBytes);
-  const loaded = yield* loadSteps(reader, parts);
+function* pipeSteps(pipe: BroadcastPipe, deps: SyncLoadDeps): LoadSteps<RdbLoaded> {
+  const maxBytes = deps.hasDirectory ? MAX_ENTRY_BYTES.withFiles : MAX_ENTRY_BYTES.withoutFiles;
+  const reader = new RdbPipeReader(pipe, deps.reader, deps.sumShare, () => deps.wakeWorker(0), maxBytes);
+  const loaded = yield* loadSteps(reader, deps);
   while (!reader.endsHere()) yield WAITS;
   return loaded;
 }
 
-function* freeDropped({ spaces, latches, owns }: RdbLoadParts): LoadSteps<void> {
+function* freeDropped({ spaces, latches, owns }: RdbLoadDeps): LoadSteps<void> {
   for (const [shard, latch] of latches.entries()) {
     for (let more = owns(shard); more; yield) {
       if (!latch.tryAcquire()) continue;

@@ -23,7 +23,7 @@ import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import { LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
-import type { DataSwap, SyncFailure, SyncOrder } from '../sync-messages.ts';
+import type { DataSwap, SyncFailure, FullSyncRequest } from '../sync-messages.ts';
 import { loadHidden } from './hidden-load.ts';
 import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 
@@ -32,13 +32,13 @@ const LOCK_POLL_MS = 2;
 const BRIEF_LOAD_MS = 1000;
 const NOT_WANTED: SyncFailure = { errorText: 'the server does not follow this master any more', cause: 'other' };
 
-/** Carries out one SyncOrder. `run` reports the outcome to worker 0 with `sync-ended`. */
+/** Carries out one FullSyncRequest. `run` reports the outcome to worker 0 with `sync-ended`. */
 export class SyncRun {
   private readonly acceptor: Acceptor;
-  private readonly order: SyncOrder;
+  private readonly order: FullSyncRequest;
   private timeout: Timer | undefined;
 
-  constructor(acceptor: Acceptor, order: SyncOrder) {
+  constructor(acceptor: Acceptor, order: FullSyncRequest) {
     this.acceptor = acceptor;
     // A journal that cannot be written could not bring the old data back.
     const isDiskBroken = new JournalControl(acceptor.memory.journal).state !== 0;

@@ -288,14 +288,14 @@ export class ShardIndexes {
     if (keys.root === 0 || tools.word(keys.root, ROOT.mayBuild) === 0) return [];
     const building: IndexPart[] = [];
     for (const part of this.parts.values()) {
-      if (part.getDouble(PART_F64.lastUseMs) === 0) this.noteUse(part, uptimeMs);
+      if (part.getDouble(PART_F64.lastUseMs) === 0) this.recordUse(part, uptimeMs);
       if (isBuilding(part) && part.get(PART.cursor) === (building[0] ?? part).get(PART.cursor)) building.push(part);
     }
     if (building.length === 0) tools.setWord(keys.root, ROOT.mayBuild, 0);
     return building;
   }
 
-  noteUse(part: IndexPart, uptimeMs: number): void {
+  recordUse(part: IndexPart, uptimeMs: number): void {
     this.tools.setDouble(part.block, PART_F64.lastUseMs, uptimeMs);
   }
 

@@ -42,7 +42,7 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
   const { keys } = indexes;
   const { end } = keys;
   let part = partOf(call, shard);
-  indexes.noteUse(part, call.uptimeMs());
+  indexes.recordUse(part, call.uptimeMs());
   // There may be memory again.
   if (part.get(PART.state) === PART_STATE.incomplete) indexes.buildAgain(part);
   let endMs = call.uptimeMs() + STEP_MS;

@@ -29,7 +29,7 @@ let started = 0;
 
 const print = (line: string) => process.stdout.write(`${line}\n`);
 
-function notePassed(seed: number, run: PassedRun): void {
+function recordPassed(seed: number, run: PassedRun): void {
   const { seconds, operations, faults, leaderChanges } = run;
   const verdict = isValid(run) ? 'valid' : 'invalid';
   runs[verdict]++;
@@ -42,7 +42,7 @@ function notePassed(seed: number, run: PassedRun): void {
 async function runSeed(seed: number): Promise<void> {
   const plan = { ...planOf(seed, Number(values.seconds)), ...(kinds && { kinds }) };
   const result = await runInNamespace(plan);
-  if (!('failure' in result)) return notePassed(seed, result);
+  if (!('failure' in result)) return recordPassed(seed, result);
   runs.failed++;
   const path = join(tmpdir(), `skein-raft-faults-${seed}.log`);
   writeFileSync(path, [JSON.stringify(plan), result.failure, result.logs].join('\n'));

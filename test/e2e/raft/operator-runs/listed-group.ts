@@ -74,14 +74,14 @@ export class ListedGroup extends MachineGroup {
   override async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const startMs = performance.now();
     await super.until(what, () => {
-      for (const machine of this.machines) for (const [, id] of machine.log().matchAll(START_LINE)) this.noteGroup(id);
+      for (const machine of this.machines) for (const [, id] of machine.log().matchAll(START_LINE)) this.recordGroup(id);
       return condition();
     });
     const seconds = (performance.now() - startMs) / 1000;
     if (seconds > this.longestWait.seconds) this.longestWait = { what, seconds };
   }
 
-  private noteGroup(id: string): void {
+  private recordGroup(id: string): void {
     if (this.groupIds.add(id).size > 1) throw new Error(`there are two groups: ${[...this.groupIds]}`);
   }
 
@@ -93,7 +93,7 @@ export class ListedGroup extends MachineGroup {
       const isWhole = ({ members, voters, learners }: Record<string, string>) =>
         members === ids.join() && voters === '3' && learners === '0';
       if (!views.every((view) => view.length === this.plan.regions && view.every(isWhole))) return false;
-      for (const [{ group_id }] of views) this.noteGroup(group_id);
+      for (const [{ group_id }] of views) this.recordGroup(group_id);
       return true;
     });
     await this.until('the group has the version of its members', async () =>

@@ -18,7 +18,7 @@ import { SizeLogs } from '../../../../src/engine/api/size-logs.ts';
 import { threadUsers } from '../../../../src/engine/api/thread-users.ts';
 import { ANSWERED } from '../../../../src/engine/api/verdict.ts';
 import type { BlockedClients } from '../../../../src/engine/dispatch/blocked-clients.ts';
-import { createWorker, type WorkerParts } from '../../../../src/engine/dispatch/create-worker.ts';
+import { createWorker, type WorkerDeps } from '../../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import type { Watches } from '../../../../src/engine/dispatch/watches.ts';
@@ -206,7 +206,7 @@ export class RigWorker {
       wakeWorker() {},
       isOpen: () => true,
       byId: () => null,
-      noteAllChanges() {},
+      markAllChanges() {},
     });
     // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends a slice, because
     // the system may suspend this thread at any time.
@@ -226,7 +226,7 @@ export class RigWorker {
     );
     const users = threadUsers(rig.users, COMMANDS, rig.settings, access);
     const slowLog = new SlowLog(rig.slowLog);
-    const makeContext: WorkerParts['makeContext'] = (own) =>
+    const makeContext: WorkerDeps['makeContext'] = (own) =>
       ({
         ...own,
         placement: null,

@@ -73,7 +73,7 @@ function workers(logBytes = 1 << 16) {
         wakeWorker() {},
         isOpen: (_record, id) => clients.has(id),
         byId: (id) => (clients.get(id)?.[0] === worker ? clients.get(id)![1] : null),
-        noteAllChanges() {},
+        markAllChanges() {},
       }),
   );
   const connect = (worker: number, resp: 2 | 3 = 2): FakeListener => {

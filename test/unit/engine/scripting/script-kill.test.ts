@@ -7,7 +7,7 @@ test("when a script's first write races with SCRIPT KILL, only the earlier one s
   const memory = createScriptStore();
   const [own, other] = [new ScriptStore(memory), new ScriptStore(memory)];
   own.begin(THREAD, RUNS.script, 0);
-  expect([other.kill(THREAD), own.noteWrite(THREAD), own.isKilled(THREAD)]).toEqual([true, false, true]);
+  expect([other.kill(THREAD), own.markWrite(THREAD), own.isKilled(THREAD)]).toEqual([true, false, true]);
   own.begin(THREAD, RUNS.script, 0);
-  expect([own.noteWrite(THREAD), other.kill(THREAD), own.isKilled(THREAD)]).toEqual([true, false, false]);
+  expect([own.markWrite(THREAD), other.kill(THREAD), own.isKilled(THREAD)]).toEqual([true, false, false]);
 });

@@ -92,7 +92,7 @@ test('a user that leaves the configuration is deleted', () => {
 test('users that were saved and deleted later do not come back with a restart', () => {
   const directory = usedDirectory();
   const { member, users } = directory.start(CONFIGURED);
-  member.noteConfigured(linesOf(users.all()));
+  member.recordConfigured(linesOf(users.all()));
   member.adopt(listOf(3, { default: '>one' }));
   expect(directory.start({ default: '>one', bob: 'on >b' }).names()).toEqual(['default']);
 });

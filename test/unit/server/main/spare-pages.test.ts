@@ -5,7 +5,7 @@ import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/p
 import type { SettingsMemory } from '../../../../src/config/settings-store.ts';
 import { processHost } from '../../../../src/env/host.ts';
 import { createProcessMemory } from '../../../../src/server/main/process-memory.ts';
-import { type SnapshotParts, Snapshots } from '../../../../src/server/persistence/snapshots.ts';
+import { type SnapshotDeps, Snapshots } from '../../../../src/server/persistence/snapshots.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import { spareBytes } from '../../../../src/storage/shard/pool-capacity.ts';
@@ -74,6 +74,6 @@ test('a snapshot for a file may keep a quarter of the free pages', () => {
   const { access, settings, shared } = new InProcess({ arenaBytes: DATA_BYTES });
   const { pool } = fillWithData(shared.shards[0].arena.pool);
   const host = processHost;
-  const snapshots = new Snapshots({ access, settings, host } as SnapshotParts);
+  const snapshots = new Snapshots({ access, settings, host } as SnapshotDeps);
   expect(snapshots['memoryBound']()).toBe(pool.sizes().freeBytes / 4);
 });

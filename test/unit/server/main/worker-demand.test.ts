@@ -46,7 +46,7 @@ function growthWith(connections: number, inService: number, limit: number): numb
     const active = Math.floor(connections / busyWorkers);
     const movable = Array.from({ length: active }, (_, id) => ({ id, home: -1, load: 1 / active }));
     for (let worker = 0; worker < busyWorkers; worker++)
-      router.noteReport(worker, { busy: 1, cpu: 1, isContended: false, active, local: 0, movable });
+      router.recordReport(worker, { busy: 1, cpu: 1, isContended: false, active, local: 0, movable });
     router.tick();
     asked.add(router.wanted);
     owners.inService = Math.max(owners.inService, router.wanted);
@@ -79,7 +79,7 @@ function mostServing(cores: number, busyRounds: number): number {
   router.canMove = true;
   let most = 0;
   for (; round < 30; round++) {
-    if (isBusy()) router.noteReport(0, { busy: 1, cpu: 1, isContended: false, active: 50, local: 50, movable: [] });
+    if (isBusy()) router.recordReport(0, { busy: 1, cpu: 1, isContended: false, active: 50, local: 50, movable: [] });
     router.tick();
     most = Math.max(most, router.serving);
   }

@@ -135,7 +135,7 @@ class World {
         () => this.nowMs,
         () => this.uptimeMs,
       ),
-      loadMeter: { noteBatch() {} },
+      loadMeter: { recordBatch() {} },
       sendAway() {},
       readClock: () => this.nowMs,
       forget: () => {},
@@ -143,7 +143,7 @@ class World {
     };
     this.session = new Session(
       {
-        sizeLogs: { noteReply() {} },
+        sizeLogs: { recordReply() {} },
         hotKeys: { isActive: false },
         users: { isOpen: true, default: {} },
       } as unknown as ServerContext,

@@ -50,8 +50,8 @@ test('buffers in use cause few collections, and none if they belong to a connect
 test('only a huge request frees earlier buffers at once', () => {
   const { state, collector } = thread();
   state.garbage = 200 * MIB;
-  collector.noteRequest(5 * MIB);
+  collector.recordRequest(5 * MIB);
   expect(state.collections).toBe(0);
-  collector.noteRequest(200 * MIB);
+  collector.recordRequest(200 * MIB);
   expect(state.garbage).toBe(0);
 });

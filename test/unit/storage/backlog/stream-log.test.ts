@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { PagePool } from '../../../../native-free-shm/page-pool.ts';
-import { DurableHead, type DurableHeadParts } from '../../../../src/features/replication/master/durable-head.ts';
+import { DurableHead, type DurableHeadDeps } from '../../../../src/features/replication/master/durable-head.ts';
 import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
 
@@ -106,7 +106,7 @@ test('with appendfsync always, the stream is sent only up to the synced position
     log,
     durability,
     ctx: { rules: null, refreshRules() {} },
-  } as unknown as DurableHeadParts);
+  } as unknown as DurableHeadDeps);
   append(log, 10);
   expect(head.now()).toBe(0);
   append(log, 10);

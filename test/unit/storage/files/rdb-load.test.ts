@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
 import { RdbFileWriter } from '../../../../src/storage/files/rdb-file-writer.ts';
 import { checkShares, type ShareSum, UNSUMMED } from '../../../../src/storage/files/rdb-input.ts';
-import { type RdbLoaded, type RdbLoadParts, rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
+import { type RdbLoaded, type RdbLoadDeps, rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
 import { RdbOutput } from '../../../../src/storage/files/rdb-output.ts';
 import { surveyRdb } from '../../../../src/storage/files/rdb-survey.ts';
 import { skipRdbValue } from '../../../../src/storage/keyspace/data-type-table.ts';
@@ -96,7 +96,7 @@ function write(
 }
 
 /** Loads the file as `threads` threads would, one after the other. */
-function load(server: InProcess, files: MemoryFiles, threads: number, more: Partial<RdbLoadParts> = {}): RdbLoaded[] {
+function load(server: InProcess, files: MemoryFiles, threads: number, more: Partial<RdbLoadDeps> = {}): RdbLoaded[] {
   const { spaces, latches, shardOfSlot } = server.access;
   const loaded: RdbLoaded[] = [];
   for (let part = 0; part < threads; part++) {

@@ -11,7 +11,7 @@ import { greatestCut, LostDurableDataError } from '../../../../src/storage/files
 import { TruncatedError } from '../../../../src/storage/files/recovery.ts';
 import type { ScanResult } from '../../../../src/storage/files/scan.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
-import { noteFaults } from '../../../e2e/crash/fault-tally.ts';
+import { recordFaults } from '../../../e2e/crash/fault-tally.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
 
@@ -50,7 +50,7 @@ describe('recovery of one shard', () => {
     for (let length = 0; length < content.length; length++) {
       const files = world.files.clone();
       files.setContent(path, content.subarray(0, length));
-      noteFaults('files torn at every byte, in memory');
+      recordFaults('files torn at every byte, in memory');
       if (length < content.indexOf('\n') + 1) {
         expect(() => new JournalWorld(files, 1)).toThrow(DamageError);
         continue;
@@ -81,7 +81,7 @@ describe('recovery of one shard', () => {
         const flipped = Buffer.from(content);
         flipped[at] ^= 1 << bit;
         files.setContent(path, flipped);
-        noteFaults('bits flipped one by one, in memory');
+        recordFaults('bits flipped one by one, in memory');
         try {
           const again = new JournalWorld(files, 1);
           expect(at).toBeGreaterThanOrEqual(lastBatch);

@@ -1,9 +1,9 @@
-/** The pasts that the clients of one thread read, and the copies of old values in the memory that they share. */
+/** The views that the clients of one thread read, and the copies of old values in the memory that they share. */
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
 import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
-import type { Past, PastOpener } from '../../api/past.ts';
+import type { ReadView, ReadViewOpener } from '../../api/read-view.ts';
 import type { Session } from '../../api/session.ts';
 import type { Executor } from '../executor.ts';
 import { ClientSnapshot } from './client-snapshot.ts';
@@ -17,14 +17,14 @@ function servedShards(ctx: Operation): number[] {
   return Array.from(ctx.held.subarray(0, ctx.heldCount)).filter((shard) => ctx.mayUse(shard));
 }
 
-/** Opens and tracks the pasts of one thread's clients (CLIENT SNAPSHOT ON and AT). */
-export class ClientPasts implements PastOpener {
+/** Opens and tracks the views of one thread's clients (CLIENT SNAPSHOT ON and AT). */
+export class ClientViews implements ReadViewOpener {
   readonly access: ShardAccess;
   readonly executor: Executor;
   readonly cleanup: DeferredCleanup;
   /** Wakes this thread, so that it retries the commands that wait. */
   readonly wake: () => void;
-  private readonly open = new Set<Past>();
+  private readonly open = new Set<ReadView>();
   private oldCopies: OldCopies | null = null;
   private limitBytes = 0;
   private isFreeing = false;
@@ -44,28 +44,28 @@ export class ClientPasts implements PastOpener {
     return this.access.versions.reduce((bytes, { blocks }) => bytes + blocks.neededBytes, 0);
   }
 
-  /** The copies of old values. They may be used only while a past is open. */
+  /** The copies of old values. They may be used only while a view is open. */
   get copies(): OldCopies {
     return this.oldCopies!;
   }
 
-  snapshot(ctx: Operation, session: Session): Past | null {
+  snapshot(ctx: Operation, session: Session): ReadView | null {
     const shards = servedShards(ctx);
     if (!shards.every((shard) => this.access.versions[shard].blocks.hasCapacity())) return null;
     this.prepare(session);
-    const past = new ClientSnapshot(this, shards, ctx.nowMs, this.limitBytes);
-    this.open.add(past);
-    return past;
+    const readView = new ClientSnapshot(this, shards, ctx.nowMs, this.limitBytes);
+    this.open.add(readView);
+    return readView;
   }
 
-  history(ctx: Operation, session: Session, atMs: number): Past {
+  history(ctx: Operation, session: Session, atMs: number): ReadView {
     this.prepare(session);
     // No later change may get this millisecond (rule "time per shard").
     if (ctx.nowMs <= atMs)
       for (const shard of servedShards(ctx)) this.access.headers[shard].f64[SHARD_F64.newestMs] = atMs + 1;
-    const past = new HistoryMoment(this, atMs);
-    this.open.add(past);
-    return past;
+    const readView = new HistoryMoment(this, atMs);
+    this.open.add(readView);
+    return readView;
   }
 
   private prepare({ server }: Session): void {
@@ -75,14 +75,14 @@ export class ClientPasts implements PastOpener {
     this.limitBytes = snapshotMemoryBound(server.settings, this.access.liveBytes());
   }
 
-  /** Finishes Past.find for a key that has not changed. */
+  /** Finishes ReadView.find for a key that has not changed. */
   findUnchanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
     const ks = (ctx.ks = ctx.spaces[shard]);
     const h = ks.find(db, hash, key, 0, key.length);
     return h === 0 || ctx.isExpired(ks, h) ? 0 : h;
   }
 
-  /** Finishes Past.find for a key that has changed. `entry` is the entry of its copy, or 0. */
+  /** Finishes ReadView.find for a key that has changed. `entry` is the entry of its copy, or 0. */
   showCopy(ctx: Operation, shard: number, entry: number): number {
     ctx.ks = entry === 0 ? ctx.spaces[shard] : this.copies.ks;
     ctx.ks.clock = ctx.spaces[shard].clock;
@@ -103,24 +103,24 @@ export class ClientPasts implements PastOpener {
     this.isFreeing = false;
   }
 
-  /** Forgets a past that has closed, and drops its copies. */
-  forget(past: Past, owner: CopyOwner): void {
+  /** Forgets a view that has closed, and drops its copies. */
+  forget(readView: ReadView, owner: CopyOwner): void {
     owner.isPreparing = false;
-    if (owner.copies.size > 0) this.cleanup.addInUnit(this.dropCopies(past, owner));
-    else this.open.delete(past);
+    if (owner.copies.size > 0) this.cleanup.addInUnit(this.dropCopies(readView, owner));
+    else this.open.delete(readView);
   }
 
-  private *dropCopies(past: Past, owner: CopyOwner): CleanupSteps {
+  private *dropCopies(readView: ReadView, owner: CopyOwner): CleanupSteps {
     for (const copy of owner.copies.values()) {
       this.copies.drop(copy);
       yield true;
     }
-    this.open.delete(past);
+    this.open.delete(readView);
   }
 
   /** Closes the snapshots that one shard has ended, so that they end in the others too, and trims the copies. It is called periodically. */
   sweep(): void {
-    for (const past of this.open) if (past instanceof ClientSnapshot && past.hasEnded()) past.close();
+    for (const readView of this.open) if (readView instanceof ClientSnapshot && readView.hasEnded()) readView.close();
     if (this.open.size === 0) this.oldCopies?.releasePages();
     this.trimCopies();
   }

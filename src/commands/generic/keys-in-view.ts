@@ -3,7 +3,7 @@
  * returns each key exactly once.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { PastTable } from '../../engine/api/past.ts';
+import type { ReadViewTable } from '../../engine/api/read-view.ts';
 import { reportedSpaces } from '../../engine/api/reported-shards.ts';
 import { ScanRequest } from '../../engine/api/scan-request.ts';
 import type { Args } from '../../resp/args.ts';
@@ -14,7 +14,7 @@ import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
 const request = new ScanRequest(1);
 
 /** Opens the next key of the walk that had not expired. Returns false if there is none. */
-function nextKey(ctx: CommandContext, { walk, keys }: PastTable): boolean {
+function nextKey(ctx: CommandContext, { walk, keys }: ReadViewTable): boolean {
   for (let h = walk.next(); h !== 0; h = walk.next()) {
     keys.entry(h);
     if (!keys.isExpiredAt(ctx.nowMs)) return true;
@@ -22,15 +22,15 @@ function nextKey(ctx: CommandContext, { walk, keys }: PastTable): boolean {
   return false;
 }
 
-const matches = ({ keys }: PastTable): boolean =>
+const matches = ({ keys }: ReadViewTable): boolean =>
   request.pattern.isAll || request.pattern.fits(keys.keyBuf, keys.keyStart, keys.keyEnd);
-const nameOf = ({ keys }: PastTable): string => keys.keyBuf.toString('latin1', keys.keyStart, keys.keyEnd);
+const nameOf = ({ keys }: ReadViewTable): string => keys.keyBuf.toString('latin1', keys.keyStart, keys.keyEnd);
 
-function tablesOf(ctx: CommandContext, isTagged = false): PastTable[] {
-  return reportedSpaces(ctx, isTagged).map(({ shard }) => ctx.past!.table(shard, ctx.db));
+function tablesOf(ctx: CommandContext, isTagged = false): ReadViewTable[] {
+  return reportedSpaces(ctx, isTagged).map(({ shard }) => ctx.readView!.table(shard, ctx.db));
 }
 
-export function pastScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function scanInView(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = request.parseCursor(args) ?? request.parseOptions(args);
   if (error !== null) return reply.error(error);
   const isTagged = hasHashTag(ctx, args, request.patternAt);
@@ -40,7 +40,7 @@ export function pastScan(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   let budget = request.count;
   const names: string[] = [];
   while (budget > 0 && shard < ctx.shards && ctx.holds(shard)) {
-    const table = ctx.past!.table(shard, ctx.db);
+    const table = ctx.readView!.table(shard, ctx.db);
     while (budget > 0 && bucket < table.walk.buckets) budget -= scanBucket(ctx, table, bucket++, names);
     if (bucket < table.walk.buckets) break;
     shard = nextReported(ctx, shard + 1, isTagged);
@@ -52,7 +52,7 @@ export function pastScan(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 }
 
 /** Adds the wanted keys of a bucket to `names`. Returns how much the bucket counts towards COUNT. */
-function scanBucket(ctx: CommandContext, table: PastTable, bucket: number, names: string[]): number {
+function scanBucket(ctx: CommandContext, table: ReadViewTable, bucket: number, names: string[]): number {
   let seen = 0;
   for (table.walk.onlyBucket(bucket); nextKey(ctx, table); seen++) {
     const hasType = request.type === 0 || ctx.args.equalsIgnoreCase(request.type, typeName(table.keys.type));
@@ -61,7 +61,7 @@ function scanBucket(ctx: CommandContext, table: PastTable, bucket: number, names
   return Math.max(seen, 1);
 }
 
-export function pastKeys(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+export function keysInView(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   request.pattern.set(args.buf, args.starts[1], args.ends[1]);
   const names: string[] = [];
   for (const table of tablesOf(ctx, hasHashTag(ctx, args, 1)))
@@ -70,12 +70,12 @@ export function pastKeys(ctx: CommandContext, args: Args, reply: ReplyWriter): v
 }
 
 /** Runs DBSIZE on the snapshot of the connection. */
-export function pastDbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+export function dbsizeInView(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   reply.integer(tablesOf(ctx).reduce((keys, { walk }) => keys + walk.count, 0));
 }
 
 /** Runs RANDOMKEY on the snapshot: replies with a key of a random bucket, or of the next one that has any. */
-export function pastRandomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+export function randomkeyInView(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const tables = tablesOf(ctx);
   const buckets = tables.reduce((sum, { walk }) => sum + walk.buckets, 0);
   const first = ctx.random32();

@@ -48,7 +48,7 @@ function readerOf(payload: Buffer): RdbReader {
 }
 
 /** Holds one value at a time. All methods throw PayloadError. */
-export class PayloadBench {
+export class PayloadInspector {
   private readonly ks: Keyspace = new OfflineData({ shards: 1 }, 1).access.spaces[0];
   private readonly value = new RdbValueReader(this.ks);
 

@@ -4,30 +4,30 @@ import type { ViewedEntry } from '../../storage/keyspace/viewed-entry.ts';
 import type { Session } from './session.ts';
 import type { Operation } from './operation.ts';
 
-/** The past cannot be read. The message is the error reply. */
-export class PastError extends Error {}
+/** The view cannot be read. The message is the error reply. */
+export class ReadViewError extends Error {}
 
 /** The table of a database in a shard, as it was. `keys.entry` opens the entries that `walk` returns. */
-export interface PastTable {
+export interface ReadViewTable {
   readonly walk: TableWalk;
   readonly keys: ViewedEntry;
 }
 
-/** The methods need the latch of the shard, and may throw PastError. */
-export interface Past {
+/** The methods need the latch of the shard, and may throw ReadViewError. */
+export interface ReadView {
   /** The moment that it shows, in unix ms. */
   readonly atMs: number;
   /** Returns the entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one with a copy. */
   find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number;
-  table(shard: number, db: number): PastTable;
+  table(shard: number, db: number): ReadViewTable;
   /** Returns true if the key may differ now from what `find` returns. */
   hasChanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): boolean;
-  /** Ends the past. It needs no latch. */
+  /** Closes the view. It needs no latch. */
   close(): void;
 }
 
-/** The pasts of one thread's clients. They are opened under all latches. */
-export interface PastOpener {
+/** The views of one thread's clients. They are opened under all latches. */
+export interface ReadViewOpener {
   /** True until `sweep` has given the pages of all copies back to the pool. The thread must not end before that. */
   readonly holdsPages: boolean;
   /** The number of open snapshots of all threads, and the old bytes that they keep. */
@@ -35,6 +35,6 @@ export interface PastOpener {
   readonly keptBytes: number;
   sweep(): void;
   /** Opens a snapshot of the present. Returns null if there is no memory. */
-  snapshot(ctx: Operation, session: Session): Past | null;
-  history(ctx: Operation, session: Session, atMs: number): Past;
+  snapshot(ctx: Operation, session: Session): ReadView | null;
+  history(ctx: Operation, session: Session, atMs: number): ReadView;
 }

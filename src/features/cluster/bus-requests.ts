@@ -2,12 +2,12 @@
 import type { BusCommand } from './bus/bus-types.ts';
 
 /** The orders of DEBUG CLUSTERLINK KILL and DEBUG DROP-CLUSTER-PACKET-FILTER. */
-export type LinkOrder = { name: 'kill-link'; node: string; direction: string } | { name: 'drop-packets'; type: number };
+export type LinkRequest = { name: 'kill-link'; node: string; direction: string } | { name: 'drop-packets'; type: number };
 
 /** The acceptor adds `hasKeys`, because the answer must hold until the command is done. */
 type WithoutKeys<T> = T extends unknown ? Omit<T, 'hasKeys'> : never;
 
-export type BusOrder = WithoutKeys<BusCommand> | LinkOrder;
+export type BusRequest = WithoutKeys<BusCommand> | LinkRequest;
 
 /** The bus port is the port for clients plus this, unless a setting or CLUSTER MEET names another. */
 export const BUS_PORT_DISTANCE = 10_000;
