@@ -157,7 +157,7 @@ export class HotKeys {
     const [byTime, byTraffic] = [control[CONTROL.byTime] === 1, control[CONTROL.byTraffic] === 1];
     const count = control[CONTROL.count];
     return {
-      ...{ isTracking, byTime, byTraffic, ratio: control[CONTROL.ratio], beganMs: control[CONTROL.beganMs] },
+      isTracking, byTime, byTraffic, ratio: control[CONTROL.ratio], beganMs: control[CONTROL.beganMs],
       durationMs: (isTracking ? this.nowMs() : control[CONTROL.endsMs]) - control[CONTROL.beganMs],
       ...(isTracking ? this.cpuTime() : { user: control[CONTROL.user], system: control[CONTROL.system] }),
       micros: this.total(METRIC.micros),

@@ -160,26 +160,24 @@ export function createWorker(deps: WorkerDeps): Engine {
   const watches = new Watches(interests, access.latches, clients, cleanup);
   const queues = interests.map((table) => new WaiterQueues(table));
   const blocked = new BlockedClients({
-    ...{ queues, latches: access.latches, clients, cleanup, worker: rings.worker },
+    queues, latches: access.latches, clients, cleanup, worker: rings.worker,
     nowMs: deps.monotonicMs,
     schedule: deps.scheduleBlocked,
   });
   // Blocked clients need a context of their own, because they are served while another command runs.
   const serving = new CommandContext({
-    ...{ ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(deps) },
+    ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(deps),
     stream: streamSink(deps),
     modified: ctx.modified,
     keyChanges: ctx.keyChanges,
   });
   const readyKeys = new ReadyKeys({
-    ...{
-      queues,
+    queues,
       clients,
       users: deps.users,
       outgoing: blocked.outgoing,
       uptimeMs: deps.uptimeMs,
       nowMs: deps.nowMs,
-    },
     executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
   });
   const localExpiries = new LocalExpiries(executor, deps.uptimeMs);
@@ -210,8 +208,8 @@ export function createWorker(deps: WorkerDeps): Engine {
   const dispatcher = new Dispatcher({
     readViews,
     stream: server.replication,
-    ...{ server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: deps.reply },
-    ...{ latchPriority: access.latchPriority, counters: deps.counters, ownerOf: access.owners.ofShard },
+    server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: deps.reply,
+    latchPriority: access.latchPriority, counters: deps.counters, ownerOf: access.owners.ofShard,
   });
   return {
     ctx,

@@ -156,7 +156,7 @@ export class Dispatcher {
     const { reads } = server.pushes;
     const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies, reads }));
     this.waiting = new WaitingCommands({
-      ...{ ...deps, transport, replies, forwarded, transactions, scripts },
+      ...deps, transport, replies, forwarded, transactions, scripts,
       dispatchAgain: this.dispatchAgain,
     });
   }

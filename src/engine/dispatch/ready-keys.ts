@@ -82,7 +82,7 @@ export class ReadyKeys {
   private readonly args = new Args();
   private readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
   private readonly who: WaiterRequest = {
-    ...{ claimIndex: 0, ticket: 0, worker: 0, rowId: 0, db: 0, options: 0, record: 0, sessionId: 0 },
+    claimIndex: 0, ticket: 0, worker: 0, rowId: 0, db: 0, options: 0, record: 0, sessionId: 0,
   };
 
   constructor(parts: {

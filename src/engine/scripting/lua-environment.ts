@@ -59,8 +59,8 @@ export function scriptLibrary(
   const globals = environment({
     ...baseFunctions,
     _VERSION: 'Lua 5.1',
-    ...{ string: stringLibrary, table: tableLibrary, math: mathLibrary, coroutine: coroutineLibrary },
-    ...{ cjson: jsonLibrary, cmsgpack: msgpackLibrary, struct: structLibrary, bit: bitLibrary },
+    string: stringLibrary, table: tableLibrary, math: mathLibrary, coroutine: coroutineLibrary,
+    cjson: jsonLibrary, cmsgpack: msgpackLibrary, struct: structLibrary, bit: bitLibrary,
     os: LuaTable.of({ clock: () => uptimeMs() / 1000 }),
     redis,
     server: redis,

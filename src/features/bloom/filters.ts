@@ -21,8 +21,8 @@ export const TYPE_BLOOM = 9;
 export const PAGE_BYTES = 16 * 1024;
 /** `bytes` is the length of the row of bits, and `pageBytes` the part of it that has pages. */
 export const ROOT = {
-  ...{ capacity: 0, expansion: 1, hashes: 2, items: 3 },
-  ...{ layers: 4, totalCapacity: 5, bytes: 6, pageBytes: 7, directory: 8 },
+  capacity: 0, expansion: 1, hashes: 2, items: 3,
+  layers: 4, totalCapacity: 5, bytes: 6, pageBytes: 7, directory: 8,
 } as const;
 const ROOT_BYTES = 48;
 

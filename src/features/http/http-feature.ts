@@ -37,7 +37,7 @@ export const HTTP: Feature = {
     const { server, settings, clients, handshakes, start } = worker;
     // HttpSockets loads the HTTP server only when there is a port.
     const sockets = new HttpSockets({
-      ...{ server, handshakes, memory: start.features.http! },
+      server, handshakes, memory: start.features.http!,
       finished: () => worker.countFinished(),
       open: (socket, sink) => clients.open(socket, sink),
     });

@@ -24,7 +24,7 @@ export function answerStats(exchange: HttpExchange): void {
 function serverStats(server: ServerContext, { dashboardLoad }: Figures): object {
   return {
     ...dashboardLoad.totals(),
-    ...{ startedMs: unixMsOf(server, server.startedMs), runId: server.runId },
+    startedMs: unixMsOf(server, server.startedMs), runId: server.runId,
     info: infoText(server, INFO_SECTIONS, infoCommands(server.commands)),
     ownCommands: dashboardLoad.commands(),
     workers: workerStats(server),
@@ -43,7 +43,7 @@ export interface WorkerStats {
 export function workerStats({ counters, clients, owners }: ServerContext): WorkerStats[] {
   const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
   return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
-    ...{ busyMs: busyMs[worker], commands: commands[worker], clients: clients.countOf(worker) },
+    busyMs: busyMs[worker], commands: commands[worker], clients: clients.countOf(worker),
   }));
 }
 
@@ -69,13 +69,11 @@ export function shardStats(server: ServerContext, shard: number): ShardStats {
   let keys = 0;
   for (let db = 0; db < server.databases; db++) keys += space.count(db);
   return {
-    ...{
-      keys,
+    keys,
       bytes: space.arena.liveBytes(),
       latchWaits: server.latchWaits(shard),
       busyMicros: server.shardLoads.busyMicros(shard),
-    },
-    ...{ journalHead: journal.head(), journalWritten: journal.written(), journalDurable: journal.durable() },
+    journalHead: journal.head(), journalWritten: journal.written(), journalDurable: journal.durable(),
     fileBytes: journal.fileBytes(),
   };
 }

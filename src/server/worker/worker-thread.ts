@@ -158,21 +158,19 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     );
     this.pushes = this.makePushHub();
     this.deps = {
-      ...{ commands, shared, access, journals: durability.journals, counters: this.counters },
-      ...{
-        users,
+      commands, shared, access, journals: durability.journals, counters: this.counters,
+      users,
         clients: this.clientRecords,
         interests: access.interestTables(shared, this.clientRecords.watchWords),
-      },
       replication: this.replication,
-      ...{ pushes: this.pushes, scripting: this.scripting, cleanup: this.cleanup, rings: this.rings },
+      pushes: this.pushes, scripting: this.scripting, cleanup: this.cleanup, rings: this.rings,
       facts: {
         stateBits: () => access.stateBits() | durability.stateBits() | this.slowScripts.bits,
         diskErrorText: () => durability.control.diskErrorText(),
         stopsWritesAfterFailedSave: () => settings.flag('stop-writes-on-bgsave-error') && settings.text('save') !== '',
       },
-      ...{ args: this.args, reply: this.reply, random32: quickRandom32 },
-      ...{ nowMs: wallMs, uptimeMs, monotonicMs },
+      args: this.args, reply: this.reply, random32: quickRandom32,
+      nowMs: wallMs, uptimeMs, monotonicMs,
       scheduleBlocked: timerAt(host, () => {
         this.readClock();
         this.blocked.expire();
@@ -199,7 +197,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.localExpiries = localExpiries;
     this.maintenance = shardMaintenance(this);
     this.outbox = new Outbox({
-      ...{ reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability },
+      reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability,
       unsaved: () => this.unsaved(),
       transport,
       pacing: new SyncPacing({
@@ -220,7 +218,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     });
     this.loadMeter = new LoadMeter(this.counters, transport);
     this.handshakes = new TlsHandshakes({
-      ...{ host, settings, store: new TlsStore(start.tls) },
+      host, settings, store: new TlsStore(start.tls),
       log: (text) => control.logAt('warning', text),
     });
     this.clients = new WorkerClients({
@@ -233,7 +231,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       featureParts: this.featureParts,
     });
     this.slowScripts = new SlowScriptPoller({
-      ...{ host, store, scripts: dispatcher.scripts, clients: this.clients, outbox: this.outbox, takeMessage, thread },
+      host, store, scripts: dispatcher.scripts, clients: this.clients, outbox: this.outbox, takeMessage, thread,
       transport,
       log: (text) => control.logAt('warning', text),
       onMessage: (message) => this.onMessage(message),

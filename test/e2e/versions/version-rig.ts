@@ -71,7 +71,7 @@ export class VersionRig extends WorkerRig {
     for (const { server, executor, access, reply } of this.workers) {
       const { ctx } = executor;
       const maintenance = new ShardMaintenance({
-        ...{ ...access, ctx, time: executor.time, args: ctx.args, reply, uptimeMs: this.uptimeMs },
+        ...access, ctx, time: executor.time, args: ctx.args, reply, uptimeMs: this.uptimeMs,
         owns: () => true,
         isAbandoned: () => false,
       });

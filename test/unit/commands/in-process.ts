@@ -371,8 +371,7 @@ export class InProcess {
       wakeWorker() {},
     });
     const worker = createWorker({
-      ...{
-        commands: COMMANDS,
+      commands: COMMANDS,
         shared,
         access,
         interests,
@@ -382,8 +381,7 @@ export class InProcess {
         users,
         pushes,
         scripting,
-      },
-      ...{ cleanup, args: this.args, reply: this.reply, random32: random, makeContext },
+      cleanup, args: this.args, reply: this.reply, random32: random, makeContext,
       rings: { worker: 0, to: [null], from: [null], wakeSelf() {} },
       facts: {
         stateBits: () => access.stateBits(),

@@ -261,8 +261,7 @@ export class RigWorker {
       }) as unknown as ServerContext;
     const bells = access.doorbells;
     const made = createWorker({
-      ...{
-        commands: COMMANDS,
+      commands: COMMANDS,
         shared: rig.shared,
         access,
         interests,
@@ -272,8 +271,7 @@ export class RigWorker {
         pushes,
         scripting,
         cleanup,
-      },
-      ...{ args: this.args, reply: this.reply, counters: counters.own(0), makeContext },
+      args: this.args, reply: this.reply, counters: counters.own(0), makeContext,
       random32: () => rig.random32(),
       nowMs: () => rig.nowMs,
       monotonicMs: () => rig.nowMs,

@@ -40,7 +40,7 @@ describe('client records', () => {
         db: 3,
         resp: 3,
         commandId: 17,
-        ...{ readBytes: 30, sentBytes: 40, commands: 2 },
+        readBytes: 30, sentBytes: 40, commands: 2,
         channels: 0,
         patterns: 0,
         shardChannels: 0,

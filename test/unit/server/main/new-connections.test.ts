@@ -20,13 +20,11 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   /** The pool starts workers up to `limit`. `asked` is the most that it was asked for. */
   const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0, stuckMs: 1000 };
   const connections = new NewConnections({
-    ...{
-      settings,
+    settings,
       clock: { ...systemClock, uptimeMs: () => pool.nowMs },
       workers,
       access: { process, heartbeats, owners },
       counters: new Float64Array(8),
-    },
     serving: () => serving,
     canMove: () => true,
     movableClients: () => pool.movable,

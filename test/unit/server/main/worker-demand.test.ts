@@ -36,8 +36,8 @@ function growthWith(connections: number, inService: number, limit: number): numb
   let nowMs = 0;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    ...{ owners, counters: new Float64Array(100), uptimeMs: () => nowMs, coreUse: () => ({ idle: 0, own: 1 }) },
-    ...{ openConnections: () => connections, workerLimit: () => limit, isStuck: () => false, send() {} },
+    owners, counters: new Float64Array(100), uptimeMs: () => nowMs, coreUse: () => ({ idle: 0, own: 1 }),
+    openConnections: () => connections, workerLimit: () => limit, isStuck: () => false, send() {},
   });
   router.canMove = true;
   const asked = new Set<number>();
@@ -72,9 +72,9 @@ function mostServing(cores: number, busyRounds: number): number {
   const isBusy = (): boolean => round % 10 < busyRounds;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    ...{ owners: { inService: 2 }, counters: new Float64Array(100), uptimeMs: () => round * 100 },
+    owners: { inService: 2 }, counters: new Float64Array(100), uptimeMs: () => round * 100,
     coreUse: () => (isBusy() ? { idle: cores - 1.6, own: 1 } : { idle: cores, own: 0 }),
-    ...{ openConnections: () => 50, workerLimit: () => 2, isStuck: () => false, send() {} },
+    openConnections: () => 50, workerLimit: () => 2, isStuck: () => false, send() {},
   });
   router.canMove = true;
   let most = 0;

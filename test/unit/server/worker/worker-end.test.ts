@@ -10,7 +10,7 @@ function ends(inProcess: InProcess): boolean {
   const { access, server } = inProcess;
   let hasEnded = false;
   endIfIdle({
-    ...{ access, server, cleanup: server.cleanup, pushes: server.pushes, counters: server.ownCounters },
+    access, server, cleanup: server.cleanup, pushes: server.pushes, counters: server.ownCounters,
     dispatcher: inProcess.parts().dispatcher,
     start: { worker: 0, thread: FIRST_WORKER },
     clientRecords: { countOf: () => 0 },
