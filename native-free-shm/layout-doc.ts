@@ -2,7 +2,7 @@
  * Writes docs/internals/memory-layout.md from the offset tables in this directory: `npx node native-free-shm/layout-doc.ts > docs/internals/memory-layout.md`. layout-doc.test.ts compares
  * the file with this output.
  */
-import { Arena, createArenaMemory } from './arena.ts';
+import { Arena, createArenaMemory } from './memory/arena.ts';
 import {
   CONTROL_F64_BYTE,
   CONTROL_FIELDS,
@@ -13,12 +13,12 @@ import {
   PAGE_WORDS,
   SEGMENT_LEAD_BYTES,
   SLAB_BYTES,
-} from './arena-layout.ts';
-import { HEAP_ROOT_FIELDS } from './expiry-heap.ts';
-import { HalfSipHash } from './half-siphash.ts';
-import { BUCKET_FIELDS, HashTable, ROOT_FIELDS } from './hash-table.ts';
-import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './size-classes.ts';
-import { TREE_ROOT_FIELDS } from './tree-nodes.ts';
+} from './memory/arena-layout.ts';
+import { HEAP_ROOT_FIELDS } from './tables/expiry-heap.ts';
+import { HalfSipHash } from './tables/half-siphash.ts';
+import { BUCKET_FIELDS, HashTable, ROOT_FIELDS } from './tables/hash-table.ts';
+import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './memory/size-classes.ts';
+import { TREE_ROOT_FIELDS } from './tables/tree-nodes.ts';
 
 /** Increment when bytes in shared memory change their meaning. */
 export const LAYOUT_VERSION = 3;
@@ -177,7 +177,7 @@ element of a child, then 50 child handles, then 50 numbers of elements below.
 Latch, latch priority, doorbell, ring, heartbeats and counters: see the comment at the top of the file of that name in native-free-shm.
 Change table of a shard, 256 KiB of float64 journal positions by key hash, written only while replies can be held: src/storage/journal/change-table.ts.
 Versions of a shard, 512 KiB of float64 counters by key hash, written only after OBJECT VERSION: src/storage/shard/shard-versions.ts.
-Old blocks for the snapshots of connections, in the store of the copy-on-write snapshot: native-free-shm/block-versions.ts.
+Old blocks for the snapshots of connections, in the store of the copy-on-write snapshot: native-free-shm/snapshots/block-versions.ts.
 Hidden slots: src/storage/shard/hidden-slots.ts.
 Marks of the replication stream: src/storage/backlog/stream-marks.ts.
 The link of a replica to its master: src/storage/backlog/link-state.ts. Each database has a hidden twin, into which a replica loads: src/storage/keyspace/keyspace.ts.

@@ -3,7 +3,7 @@
  * the acceptor by messages (JournalReport).
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Doorbell } from '../native-free-shm/doorbell.ts';
+import { Doorbell } from '../native-free-shm/sync/doorbell.ts';
 import { LatencyEvents } from '../src/engine/stats/latency-events.ts';
 import { systemClock } from '../src/env/clock.ts';
 import { systemFiles } from '../src/env/files.ts';

@@ -3,8 +3,8 @@
  * private work and a short piece of work under one of the latches: throughput, and the share of acquisitions that found the latch taken.
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/doorbell.ts';
-import { LATCH_WORDS, Latch } from '../../native-free-shm/latch.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';
+import { LATCH_WORDS, Latch } from '../../native-free-shm/sync/latch.ts';
 
 interface Job {
   me: number;

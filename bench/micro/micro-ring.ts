@@ -3,8 +3,8 @@
  * reader polls without sleeping, so this is the cost of the ring itself. The last line is a round trip between two sleeping event loops.
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/doorbell.ts';
-import { createRingMemory, RingReader, RingWriter } from '../../native-free-shm/ring.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';
+import { createRingMemory, RingReader, RingWriter } from '../../native-free-shm/sync/ring.ts';
 
 interface Job {
   style: 'poll' | 'echo';

@@ -1,5 +1,5 @@
 /** GET and SET for a dispatcher in this thread, without sockets. */
-import type { Session } from '../../src/engine/api/session.ts';
+import type { Session } from '../../src/engine/api/session/session.ts';
 import type { Dispatcher } from '../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../src/engine/dispatch/pipeline-reader.ts';

@@ -4,7 +4,7 @@ import { SETTING_THEMES } from '../../src/config/settings-table.ts';
 import { fromByteString } from '../../src/config/settings-words.ts';
 import { CATEGORIES } from '../../src/engine/acl/categories.ts';
 import type { Command } from '../../src/engine/api/command.ts';
-import type { CommandDocArgument, CommandGroup } from '../../src/engine/api/spec.ts';
+import type { CommandDocArgument, CommandGroup } from '../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../src/features/list.ts';
 import { type Argument, syntaxOf } from '../../src/tools/cli/command-syntax.ts';
 import { marksOf } from '../../src/tools/settings-doc.ts';

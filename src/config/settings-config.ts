@@ -64,7 +64,7 @@ interface Wanted {
   words: string[];
 }
 
-/** The type of globMatch (src/storage/keyspace/glob.ts). Imports from there are not allowed, so the caller passes it. */
+/** The type of globMatch (src/storage/keyspace/patterns/glob.ts). Imports from there are not allowed, so the caller passes it. */
 export type GlobMatch = (
   pattern: Uint8Array,
   ps: number,

@@ -1,4 +1,4 @@
-/** Settings for TLS. src/server/net/tls-material.ts reads them. */
+/** Settings for TLS. src/server/net/tls/tls-material.ts reads them. */
 import { choice, INT_MAX, integer, text, yesNo } from './setting.ts';
 
 const FILE = { namesFile: true, implemented: true } as const;

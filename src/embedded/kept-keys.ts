@@ -9,9 +9,9 @@ import { Args } from '../resp/args.ts';
 import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { Definition } from '../storage/keyspace/definitions.ts';
-import { EXACT_DIALECT } from '../storage/keyspace/dialects.ts';
+import { EXACT_DIALECT } from '../storage/keyspace/rdb/dialects.ts';
 import { NO_EXPIRY } from '../storage/keyspace/entry.ts';
-import { payloadOf } from '../storage/keyspace/rdb-payload.ts';
+import { payloadOf } from '../storage/keyspace/rdb/rdb-payload.ts';
 import { type DirectCommand, runDirectly } from './direct-commands.ts';
 import type { ServerSnapshot } from './program-api.ts';
 

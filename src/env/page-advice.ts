@@ -1,5 +1,5 @@
 /** Tells Linux what to do with the pages behind shared memory. It needs `node:ffi` (libc.ts). */
-import type { DiscardPages } from '../../native-free-shm/page-pool.ts';
+import type { DiscardPages } from '../../native-free-shm/memory/page-pool.ts';
 import { type Libc, libc } from './libc.ts';
 
 const MADV_DONTNEED = 4;

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { SKEIN_VERSION } from '../../src/config/version.ts';
 import { CORE_HEALTH } from '../../src/engine/stats/health.ts';
-import { MetricText } from '../../src/features/http/metric-text.ts';
-import { addReplicationMetrics } from '../../src/features/http/replication-metrics.ts';
+import { MetricText } from '../../src/features/http/metrics/metric-text.ts';
+import { addReplicationMetrics } from '../../src/features/http/metrics/replication-metrics.ts';
 import { FEATURES } from '../../src/features/list.ts';
 import { canIsolateNetwork } from '../e2e/server/readme-commands.ts';
 import { describeWith } from '../support/describe-with.ts';
@@ -59,7 +59,7 @@ test('a server has every metric of the rules and the dashboard', async () => {
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   const known = all(metrics + metricsOfReplicaWithReplica(), /^# TYPE (\w+)/gm);
   // This one exists only under a memory limit.
-  if (read('src/features/http/info-metrics.ts').includes("'container_max_data_bytes'"))
+  if (read('src/features/http/metrics/info-metrics.ts').includes("'container_max_data_bytes'"))
     known.push('skein_container_max_data_bytes');
   const used = all(RULES + read('deploy/grafana/skein.json'), /\b((?:skein|redis)_\w+)/g);
   expect(used.length).toBeGreaterThan(30);

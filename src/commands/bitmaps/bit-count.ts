@@ -5,7 +5,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { countBits, findBit } from '../../storage/types/bit-ranges.ts';
+import { countBits, findBit } from '../../storage/types/strings/bit-ranges.ts';
 import { isStringOrAbsent } from '../strings/string-value.ts';
 
 const BAD_BIT = 'ERR The bit argument must be 1 or 0.';

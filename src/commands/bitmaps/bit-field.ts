@@ -17,7 +17,7 @@ import {
   readField,
   writeBigField,
   writeField,
-} from '../../storage/types/bit-fields.ts';
+} from '../../storage/types/strings/bit-fields.ts';
 import { isStringOrAbsent, reserveFor, resize } from '../strings/string-value.ts';
 import { bitOffsetArgument } from './bit-offset.ts';
 

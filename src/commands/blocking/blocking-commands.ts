@@ -1,6 +1,6 @@
 /** Blocking commands. XREAD and XREADGROUP are among the stream commands. */
 
-import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
@@ -13,7 +13,7 @@ import {
   oneOf,
   several,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { HOW_MANY } from '../lists/list-commands.ts';
 import { blmove, blmovem, blmpop, brpoplpush, hasEnoughToMove, popFromList } from './list-blocking.ts';
 import { bzmpop, popFromSortedSet } from './sorted-set-blocking.ts';

@@ -1,6 +1,6 @@
 /** The ACL commands. */
 
-import type { FlagName } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
   container,
@@ -10,7 +10,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   aclDeluser,

@@ -3,7 +3,7 @@ import type { AclLogEntry } from '../../engine/acl/acl-log.ts';
 import { CATEGORIES } from '../../engine/acl/categories.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { randomHex } from '../../env/random.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

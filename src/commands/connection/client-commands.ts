@@ -1,6 +1,6 @@
 /** The subcommands of CLIENT. */
 
-import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
   integer,
@@ -13,7 +13,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   CLIENT_HELP,

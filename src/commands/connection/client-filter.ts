@@ -3,9 +3,9 @@
  * given twice counts once, with its last value.
  */
 
-import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../engine/api/client-line.ts';
+import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../engine/api/session/client-line.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { ClientInfo } from '../../engine/stats/client-records.ts';
 import { hostOf } from '../../env/addresses.ts';
 import type { Args } from '../../resp/args.ts';

@@ -1,7 +1,7 @@
 /** CLIENT ONCE and CLIENT SNAPSHOT. src/engine/dispatch/modes runs the requests that follow them. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { BAD_ONCE, type Session } from '../../engine/api/session.ts';
+import { BAD_ONCE, type Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,7 +1,7 @@
 /** CLIENT PAUSE and UNPAUSE. The acceptor replies when the change is in force on all threads (src/server/main/pause-switch.ts). */
 
 import { wrongFormError } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { msArgument } from '../blocking/blocking.ts';

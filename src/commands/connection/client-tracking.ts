@@ -1,7 +1,7 @@
 /** CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO: the options of client-side caching. */
 
 import { ERR } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Tracking, TrackingOptions } from '../../engine/pubsub/tracking-clients.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';

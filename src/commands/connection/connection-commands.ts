@@ -1,6 +1,6 @@
 /** Commands about the client's own connection. */
 
-import type { FlagName } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -10,7 +10,7 @@ import {
   option,
   optional,
   text,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { CLIENT_SUBCOMMANDS } from './client-commands.ts';
 import { auth, echo, hello, ping, quit, reset, select } from './connection-state.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';

@@ -1,7 +1,7 @@
-/** MULTI, DISCARD, WATCH and UNWATCH. src/engine/dispatch/transactions.ts runs EXEC. */
+/** MULTI, DISCARD, WATCH and UNWATCH. src/engine/dispatch/atomic/transactions.ts runs EXEC. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

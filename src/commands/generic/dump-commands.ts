@@ -9,7 +9,7 @@ import {
   option,
   optionalToken,
   text,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { dump, restore } from './dump.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 

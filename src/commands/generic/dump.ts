@@ -10,7 +10,7 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { OWN_DIALECT } from '../../storage/keyspace/dialects.ts';
+import { OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { setUsage } from '../../storage/keyspace/key-usage.ts';
@@ -23,10 +23,10 @@ import {
   payloadOf,
   payloadType,
   payloadVersion,
-} from '../../storage/keyspace/rdb-payload.ts';
-import { RDB_VERSION } from '../../storage/keyspace/rdb-types.ts';
-import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
-import { RdbReader } from '../../storage/types/rdb-reader.ts';
+} from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { RDB_VERSION } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
+import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 
 const BUSY_KEY = 'BUSYKEY Target key name already exists.';
 const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';

@@ -9,7 +9,7 @@ import {
   oneOf,
   optional,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { expire, persist, ttl } from './expire.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 

@@ -3,7 +3,7 @@
  * returns each key exactly once.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { ReadViewTable } from '../../engine/api/read-view.ts';
+import type { ReadViewTable } from '../../engine/api/session/read-view.ts';
 import { reportedSpaces } from '../../engine/api/reported-shards.ts';
 import { ScanRequest } from '../../engine/api/scan-request.ts';
 import type { Args } from '../../resp/args.ts';

@@ -12,13 +12,13 @@ import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { EXACT_DIALECT } from '../../storage/keyspace/dialects.ts';
+import { EXACT_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb-payload.ts';
-import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
-import { RdbReader } from '../../storage/types/rdb-reader.ts';
+import { PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
+import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 
 const JOURNAL_BEHIND = 'ERR The journal is behind and cannot take a value of this size yet, try again';
 const SAME_OBJECT = 'ERR source and destination objects are the same';

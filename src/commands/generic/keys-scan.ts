@@ -6,10 +6,10 @@
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { removeExpiredKey } from '../../engine/api/expired-keys.ts';
+import { removeExpiredKey } from '../../engine/api/records/expired-keys.ts';
 import { isReported, reportedSpaces } from '../../engine/api/reported-shards.ts';
 import { BUCKETS_PER_KEY, ScanRequest } from '../../engine/api/scan-request.ts';
-import { SHARD_CHOICE } from '../../engine/api/spec.ts';
+import { SHARD_CHOICE } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';

@@ -1,6 +1,6 @@
 /** SORT and SORT_RO. */
 
-import type { CommandDocArgument, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -12,7 +12,7 @@ import {
   optional,
   optionalToken,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { sort } from './sort.ts';
 import { sortKeys, sortReadKeys, sortReadsUnnamedKeys, sortShards } from './sort-request.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';

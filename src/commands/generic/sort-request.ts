@@ -2,7 +2,7 @@
 
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import { SHARD_CHOICE } from '../../engine/api/spec.ts';
+import { SHARD_CHOICE } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { slotOf, slotOfPattern } from '../../storage/keyspace/slot.ts';

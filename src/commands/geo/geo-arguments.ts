@@ -5,9 +5,9 @@ import { rangeArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { GeoPoint, isValidPoint } from '../../storage/types/geo-hash.ts';
-import { GeoPolygon } from '../../storage/types/geo-polygon.ts';
-import type { GeoShape } from '../../storage/types/geo-search.ts';
+import { GeoPoint, isValidPoint } from '../../storage/types/geo/geo-hash.ts';
+import { GeoPolygon } from '../../storage/types/geo/geo-polygon.ts';
+import type { GeoShape } from '../../storage/types/geo/geo-search.ts';
 
 const UNIT_ERROR = 'ERR unsupported unit provided. please use M, KM, FT, MI';
 

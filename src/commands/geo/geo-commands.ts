@@ -1,6 +1,6 @@
 /** Geo commands. */
 
-import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -14,7 +14,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { geoadd, geodist, geohash, geopos } from './geo.ts';
 import { type SearchForm, search, storingKeys } from './geo-find.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';

@@ -6,8 +6,8 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
-import { coordinateText, distanceMeters, GeoPoint, geohashText, scoreOf } from '../../storage/types/geo-hash.ts';
-import { ADD_FLAG } from '../../storage/types/sorted-set-value.ts';
+import { coordinateText, distanceMeters, GeoPoint, geohashText, scoreOf } from '../../storage/types/geo/geo-hash.ts';
+import { ADD_FLAG } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { addScored, CHANGED, reserveForScores } from '../sorted-sets/sorted-set-add.ts';
 import { pointArgument, unitArgument } from './geo-arguments.ts';
 

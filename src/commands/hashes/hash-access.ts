@@ -2,14 +2,14 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { removeExpiredFields } from '../../engine/api/expired-keys.ts';
+import { removeExpiredFields } from '../../engine/api/records/expired-keys.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_HASH } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
-import { MAX_FIELD_BYTES } from '../../storage/types/hash-fields.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import { MAX_FIELD_BYTES } from '../../storage/types/hashes/hash-fields.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 
 // V8 compiles a module's own constants as immediate values.
 const HASH = TYPE_HASH;

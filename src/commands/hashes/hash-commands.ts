@@ -1,7 +1,7 @@
 /** Hash commands. */
 
 import { scanMembers } from '../../engine/api/member-scan.ts';
-import type { CommandDocArgument } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -18,7 +18,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { hincrby, hincrbyfloat } from './hash-counter.ts';
 import { expireFields, hpersist, replyExpiry } from './hash-field-expiry.ts';
 import { hgetdel, hgetex, hsetex } from './hash-field-options.ts';

@@ -7,7 +7,7 @@ import { addLongDoubles, formatLongDouble, LONG_DOUBLE_ZERO, parseLongDouble } f
 import { isInt64, parseInt64, parseInteger, writeInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
 const VALUE_NOT_INTEGER = 'ERR hash value is not an integer';

@@ -10,8 +10,8 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
-import { NO_FIELD_EXPIRY } from '../../storage/types/hash-fields.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import { NO_FIELD_EXPIRY } from '../../storage/types/hashes/hash-fields.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, storeHash, writeHash } from './hash-access.ts';
 import { FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
 

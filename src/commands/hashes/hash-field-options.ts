@@ -5,7 +5,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, replyValueAt, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 import { FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
 import { FieldOutcomes, giveExpiry, persistField, reserveForExpiries } from './hash-field-expiry.ts';

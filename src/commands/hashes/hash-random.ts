@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;

@@ -3,7 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { TYPE_HASH } from '../../storage/keyspace/entry.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { openHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;

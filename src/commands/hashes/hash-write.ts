@@ -5,7 +5,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
-import type { Hashes } from '../../storage/types/hash-value.ts';
+import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
 // V8 compiles a module's own constants as immediate values.

@@ -1,7 +1,7 @@
 /** PFDEBUG and PFSELFTEST. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { KEEP_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -13,9 +13,9 @@ import {
   isDense,
   REGISTERS,
   setDenseRegister,
-} from '../../storage/types/hyper-log-log.ts';
-import { HyperLogLogScratch } from '../../storage/types/hyper-log-log-scratch.ts';
-import { RunWalk } from '../../storage/types/hyper-log-log-sparse.ts';
+} from '../../storage/types/hyper-log-log/hyper-log-log.ts';
+import { HyperLogLogScratch } from '../../storage/types/hyper-log-log/hyper-log-log-scratch.ts';
+import { RunWalk } from '../../storage/types/hyper-log-log/hyper-log-log-sparse.ts';
 import { storeBytes } from '../strings/string-value.ts';
 import { DAMAGED, openHyperLogLog } from './hyper-log-log-update.ts';
 

@@ -19,15 +19,15 @@ import {
   rememberCardinality,
   rememberedCardinality,
   setDenseRegister,
-} from '../../storage/types/hyper-log-log.ts';
-import { HyperLogLogScratch } from '../../storage/types/hyper-log-log-scratch.ts';
+} from '../../storage/types/hyper-log-log/hyper-log-log.ts';
+import { HyperLogLogScratch } from '../../storage/types/hyper-log-log/hyper-log-log-scratch.ts';
 import {
   addSparse,
   MAX_SPARSE_BYTES,
   RAISE,
   raiseToSparse,
   sparseRegister,
-} from '../../storage/types/hyper-log-log-sparse.ts';
+} from '../../storage/types/hyper-log-log/hyper-log-log-sparse.ts';
 import { resize, storeBytes } from '../strings/string-value.ts';
 
 export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';

@@ -1,6 +1,6 @@
 /** List commands. */
 
-import type { KeySpec } from '../../engine/api/spec.ts';
+import type { KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -16,7 +16,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { HEAD, TAIL } from './list-end.ts';
 import { lmove, move } from './list-move.ts';
 import { lmovem } from './list-move-many.ts';

@@ -12,7 +12,7 @@ import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
-import { ScoreCollector } from '../../storage/types/score-collector.ts';
+import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, pushEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';

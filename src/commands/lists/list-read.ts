@@ -8,10 +8,10 @@ import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
-import type { ElementReader } from '../../storage/types/element-reader.ts';
-import type { Lists } from '../../storage/types/list-value.ts';
+import type { ElementReader } from '../../storage/types/encodings/element-reader.ts';
+import type { Lists } from '../../storage/types/lists/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const RANK_ZERO =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";

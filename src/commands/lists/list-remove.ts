@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { LIST_ENCODING } from '../../storage/types/list-value.ts';
+import { LIST_ENCODING } from '../../storage/types/lists/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { popEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { replyElement } from './list-read.ts';

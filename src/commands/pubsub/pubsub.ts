@@ -1,12 +1,12 @@
 /** SUBSCRIBE and its variants, PUBLISH, PUBSUB and MONITOR. src/engine/pubsub delivers the messages. */
 
 import { wrongFormError } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { EVENT } from '../../engine/pubsub/event-log.ts';
 import { TOPIC } from '../../engine/pubsub/subscription-registry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { globMatch } from '../../storage/keyspace/glob.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { shardOfSlot, slotOf } from '../../storage/keyspace/slot.ts';
 
 const NAME_TOO_LONG = 'ERR the name of a channel is too long';

@@ -6,17 +6,17 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import { replyHelp } from '../../engine/api/help-reply.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { libraryName } from '../../engine/scripting/script-header.ts';
 import { RUNS } from '../../engine/scripting/script-store.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { globMatch } from '../../storage/keyspace/glob.ts';
-import { readRdbLibrary } from '../../storage/keyspace/rdb-library.ts';
-import { isPayload, PAYLOAD_TAIL_BYTES } from '../../storage/keyspace/rdb-payload.ts';
-import { RDB_OPCODE, RDB_VERSION } from '../../storage/keyspace/rdb-types.ts';
-import { DamagedRdbError, RdbReader } from '../../storage/types/rdb-reader.ts';
-import { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
+import { readRdbLibrary } from '../../storage/keyspace/rdb/rdb-library.ts';
+import { isPayload, PAYLOAD_TAIL_BYTES } from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { RDB_OPCODE, RDB_VERSION } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { DamagedRdbError, RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { killRunning } from './script-cache.ts';
 
 const BAD_PAYLOAD = 'ERR DUMP payload version or checksum are wrong';

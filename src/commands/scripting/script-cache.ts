@@ -1,7 +1,7 @@
 /** SCRIPT and its subcommands. */
 
 import { busyError } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { scriptSha, shaOfArgument } from '../../engine/scripting/script-sha.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';

@@ -1,6 +1,6 @@
-/** Commands for scripts and functions. src/engine/dispatch/scripts.ts runs EVAL and FCALL. */
+/** Commands for scripts and functions. src/engine/dispatch/atomic/scripts.ts runs EVAL and FCALL. */
 
-import type { FlagName, KeyFlag } from '../../engine/api/spec.ts';
+import type { FlagName, KeyFlag } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
   container,
@@ -13,7 +13,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { RUNS } from '../../engine/scripting/script-store.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {

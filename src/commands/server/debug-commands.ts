@@ -1,7 +1,7 @@
 /** DEBUG. Its subcommands are commands of their own because some need latches; COMMAND does not show them. */
 
-import type { FlagName } from '../../engine/api/spec.ts';
-import { keysFrom, oneKey } from '../../engine/api/spec-parts.ts';
+import type { FlagName } from '../../engine/api/spec/spec.ts';
+import { keysFrom, oneKey } from '../../engine/api/spec/spec-parts.ts';
 import {
   debug,
   debugChangeReplId,

@@ -1,7 +1,7 @@
 /** DEBUG PROTOCOL: an example of each type of reply, for tests of client libraries. */
 
 import { wrongFormError } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

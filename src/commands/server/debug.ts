@@ -3,12 +3,12 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import { replyHelp } from '../../engine/api/help-reply.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
-import { globMatch } from '../../storage/keyspace/glob.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { encodingName } from '../generic/object.ts';
 
 /** Rejects DEBUG with an unknown subcommand. */

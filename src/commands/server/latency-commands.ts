@@ -1,6 +1,6 @@
 /** SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY. */
 
-import type { FlagName } from '../../engine/api/spec.ts';
+import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -13,7 +13,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { helpCommand } from './help-command.ts';
 import { HOTKEYS_HELP, hotkeysGet, hotkeysReset, hotkeysStart, hotkeysStop } from './hotkeys.ts';
 import {

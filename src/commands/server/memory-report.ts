@@ -3,8 +3,8 @@
  * without latches, so those of different shards are not from the same moment.
  */
 
-import { PURGE_STEP_BYTES } from '../../../native-free-shm/pool-keeper.ts';
-import type { ServerContext, Session } from '../../engine/api/session.ts';
+import { PURGE_STEP_BYTES } from '../../../native-free-shm/memory/pool-keeper.ts';
+import type { ServerContext, Session } from '../../engine/api/session/session.ts';
 import { MemoryUse, poolsOf, slotIndexBytes, sum, tableBytes } from '../../engine/stats/memory-use.ts';
 import { pageDiscarder, trimHeapsOfLibc } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';

@@ -1,7 +1,7 @@
 /** MODULE. Skein cannot load native modules. */
 
-import type { Session } from '../../engine/api/session.ts';
-import type { FlagName } from '../../engine/api/spec.ts';
+import type { Session } from '../../engine/api/session/session.ts';
+import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
   container,
@@ -10,7 +10,7 @@ import {
   sessionCommandFamily,
   several,
   text,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { replyModules } from '../../engine/stats/modules.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,6 +1,6 @@
 /** Commands about the server and whole databases. */
 
-import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -16,7 +16,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { dbsizeInView } from '../generic/keys-in-view.ts';
 import { monitor } from '../pubsub/pubsub.ts';
 import { commandDocs } from './command-docs.ts';

@@ -1,7 +1,7 @@
 /** TIME, LASTSAVE, BGSAVE, LOLWUT and SHUTDOWN. */
 
 import { ERR } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

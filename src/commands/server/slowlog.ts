@@ -1,7 +1,7 @@
 /** SLOWLOG of Redis, and COMMANDLOG of Valkey, which also has large requests and replies. */
 
 import { wrongFormError } from '../../engine/api/errors.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { SLOWLOG_SLOTS, type SlowLog } from '../../engine/stats/slow-log.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';

@@ -1,7 +1,7 @@
 /** Set commands. */
 
 import { scanMembers } from '../../engine/api/member-scan.ts';
-import type { CommandDocArgument, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
   integer,
@@ -16,7 +16,7 @@ import {
   SCAN_ARGUMENTS,
   several,
   text,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import {
   sdiff,
   sdiffcard,

@@ -8,7 +8,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/set-value.ts';
+import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { replyMembers } from './set-read.ts';
 import { settleRemoval } from './set-store.ts';

@@ -5,7 +5,7 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
-import { SetCursor, type Sets } from '../../storage/types/set-value.ts';
+import { SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 
 const cursor = new SetCursor();
 

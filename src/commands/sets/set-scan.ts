@@ -2,7 +2,7 @@
 
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
-import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/set-value.ts';
+import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 
 const members = new SetCursor();
 let sets: Sets;

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { MAX_SET_MEMBER_BYTES } from '../../storage/types/set-value.ts';
+import { MAX_SET_MEMBER_BYTES } from '../../storage/types/sets/set-value.ts';
 import { createSet, reserveMembers, settleRemoval } from './set-store.ts';
 
 const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_SET_MEMBER_BYTES} bytes at most`;

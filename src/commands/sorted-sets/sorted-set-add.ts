@@ -8,8 +8,8 @@ import { formatDouble, parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { MAX_MEMBER_BYTES } from '../../storage/types/sorted-set-index.ts';
-import { ADD_FLAG, ADD_RESULT } from '../../storage/types/sorted-set-value.ts';
+import { MAX_MEMBER_BYTES } from '../../storage/types/sorted-sets/sorted-set-index.ts';
+import { ADD_FLAG, ADD_RESULT } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { hasHexadecimal } from './sorted-set-arguments.ts';
 import { reserveMembers } from './sorted-set-store.ts';
 

@@ -3,7 +3,7 @@
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
+import type { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score-range.ts';
 
 /** Works like longArgument, but also rejects values below `min`. */
 export function atLeastArgument(args: Args, index: number, min: number, reply: ReplyWriter, errorText: string): number {

@@ -10,7 +10,7 @@ import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
-import { ScoreCollector } from '../../storage/types/score-collector.ts';
+import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument, hasHexadecimal } from './sorted-set-arguments.ts';
 import { CombineInput, type ElementVisitor } from './sorted-set-inputs.ts';
 import { storeCollected } from './sorted-set-store.ts';

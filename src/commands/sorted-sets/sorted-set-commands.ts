@@ -1,7 +1,7 @@
 /** Sorted set commands. */
 
 import { scanMembers } from '../../engine/api/member-scan.ts';
-import type { CommandDocArgument } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -21,9 +21,9 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { ADD_FLAG } from '../../storage/types/sorted-set-value.ts';
+import { ADD_FLAG } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { addPairs, zadd } from './sorted-set-add.ts';
 import { type CombineForm, combine, OPERATION } from './sorted-set-combine.ts';
 import { zmpop, zpop } from './sorted-set-pop.ts';

@@ -1,9 +1,9 @@
 /** An input of ZUNION, ZINTER and ZDIFF: a sorted set, a set, or an absent key. */
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { SetCursor } from '../../storage/types/set-value.ts';
+import { SetCursor } from '../../storage/types/sets/set-value.ts';
 
 /** The score of the members of a set. */
 const MEMBER_SCORE = 1;

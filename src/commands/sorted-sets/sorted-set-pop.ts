@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
+import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { atLeastArgument } from './sorted-set-arguments.ts';
 import { settleRemoval } from './sorted-set-store.ts';
 

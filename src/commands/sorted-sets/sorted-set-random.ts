@@ -6,7 +6,7 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
-import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
+import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 
 export function zrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count === 2) return replyOne(ctx, reply);

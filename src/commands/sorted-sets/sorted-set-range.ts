@@ -8,9 +8,9 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { ScoreCollector } from '../../storage/types/score-collector.ts';
-import { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
-import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
+import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
+import { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score-range.ts';
+import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { hasHexadecimal, parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
 import { storeCollected } from './sorted-set-store.ts';
 

@@ -6,7 +6,7 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
-import { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
+import { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score-range.ts';
 import { parseLexArguments, parseScoreArguments } from './sorted-set-arguments.ts';
 
 const scoreRange = new ScoreRange();

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent, SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
-import { LexRange, ScoreRange } from '../../storage/types/score-range.ts';
+import { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score-range.ts';
 import { hasHexadecimal, parseLexArguments, parseScoreArguments, RankRange } from './sorted-set-arguments.ts';
 import { settleRemoval } from './sorted-set-store.ts';
 

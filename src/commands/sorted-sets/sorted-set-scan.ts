@@ -4,8 +4,8 @@ import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { formatDouble, formatG17 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
-import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
-import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
+import type { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
+import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 
 let sets: SortedSets;
 let root = 0;

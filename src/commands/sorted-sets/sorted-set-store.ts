@@ -7,8 +7,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
-import type { ScoreCollector } from '../../storage/types/score-collector.ts';
-import type { SortedSets } from '../../storage/types/sorted-set-value.ts';
+import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
+import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { storeNothing } from '../sets/set-store.ts';
 
 /** The memory that the executor reserves for each command is enough up to these limits. */

@@ -7,8 +7,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
-import { ID_FORM, StreamId } from '../../storage/types/stream-id.ts';
-import { MAX_NODE_BYTES, STREAM_LAST_ID, type Streams } from '../../storage/types/stream-value.ts';
+import { ID_FORM, StreamId } from '../../storage/types/streams/stream-id.ts';
+import { MAX_NODE_BYTES, STREAM_LAST_ID, type Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectArgument, effectId, replyId, streamsOf } from './stream-arguments.ts';
 import { StreamTrimming } from './stream-trimming.ts';
 

@@ -2,15 +2,15 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import type { RecordWriter } from '../../engine/api/record-sink.ts';
+import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ElementReader } from '../../storage/types/element-reader.ts';
-import { MAX_TIMES } from '../../storage/types/pending-entry.ts';
-import type { StreamCursor } from '../../storage/types/stream-cursor.ts';
-import { ID_FORM, ID_TEXT_BYTES, INTERVAL_END, type StreamId } from '../../storage/types/stream-id.ts';
-import type { Streams } from '../../storage/types/stream-value.ts';
+import type { ElementReader } from '../../storage/types/encodings/element-reader.ts';
+import { MAX_TIMES } from '../../storage/types/streams/pending-entry.ts';
+import type { StreamCursor } from '../../storage/types/streams/stream-cursor.ts';
+import { ID_FORM, ID_TEXT_BYTES, INTERVAL_END, type StreamId } from '../../storage/types/streams/stream-id.ts';
+import type { Streams } from '../../storage/types/streams/stream-value.ts';
 
 export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
 

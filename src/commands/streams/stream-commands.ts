@@ -1,5 +1,5 @@
 /** Stream commands. Those on consumer groups are in stream-group-commands.ts. */
-import type { CommandDocArgument, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -15,7 +15,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { xadd, xtrim } from './stream-add.ts';
 import { xdelex } from './stream-delete.ts';
 import { STREAM_GROUP_COMMANDS } from './stream-group-commands.ts';

@@ -8,7 +8,7 @@ import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { effectArgument, idArgument, streamsOf } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 import { GroupReferences, REFERENCES, referencesArgument } from './stream-references.ts';

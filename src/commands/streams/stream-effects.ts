@@ -1,11 +1,11 @@
 /** Effects of the consumer group commands: they record the state that a command leaves. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { NO_WRITER } from '../../engine/api/record-sink.ts';
+import { NO_WRITER } from '../../engine/api/records/record-sink.ts';
 import type { Args } from '../../resp/args.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
-import type { StreamIdList } from '../../storage/types/stream-id-list.ts';
-import type { Streams } from '../../storage/types/stream-value.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
+import type { StreamIdList } from '../../storage/types/streams/stream-id-list.ts';
+import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectArgument, effectId, effectTimes } from './stream-arguments.ts';
 
 /** The max number of ids in one record. */

@@ -1,5 +1,5 @@
 /** Consumer group commands and XINFO. */
-import type { CommandDocArgument } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -16,7 +16,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { xautoclaim, xclaim } from './stream-claim.ts';
 import { xackdel } from './stream-delete.ts';

@@ -5,8 +5,8 @@ import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
-import { MAX_GROUP_NAME_BYTES } from '../../storage/types/stream-group.ts';
-import type { Streams } from '../../storage/types/stream-value.ts';
+import { MAX_GROUP_NAME_BYTES } from '../../storage/types/streams/stream-group.ts';
+import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { quoted, streamsOf } from './stream-arguments.ts';
 
 /** The stream and the group of the running command. */

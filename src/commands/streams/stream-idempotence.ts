@@ -6,9 +6,9 @@ import { createHash } from 'node:crypto';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { StreamId } from '../../storage/types/stream-id.ts';
-import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/stream-producers.ts';
-import type { Streams } from '../../storage/types/stream-value.ts';
+import type { StreamId } from '../../storage/types/streams/stream-id.ts';
+import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/streams/stream-producers.ts';
+import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { idsCountSince, recordId, PRODUCER_ID_TOO_LONG } from './stream-producer-ids.ts';
 
 /** Bytes of the id that IDMPAUTO makes. */

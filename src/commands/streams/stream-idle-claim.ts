@@ -2,8 +2,8 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
-import type { Streams } from '../../storage/types/stream-value.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
+import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { replyEntry, replyTimes } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 

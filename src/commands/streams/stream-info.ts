@@ -7,16 +7,16 @@ import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
-import { MAX_ID, StreamId, ZERO_ID } from '../../storage/types/stream-id.ts';
-import { lagOf, UNKNOWN } from '../../storage/types/stream-lag.ts';
-import { DUPLICATES_F64, IDS_ADDED_F64 } from '../../storage/types/stream-producers.ts';
-import { radixNodes } from '../../storage/types/stream-radix-nodes.ts';
+import { MAX_ID, StreamId, ZERO_ID } from '../../storage/types/streams/stream-id.ts';
+import { lagOf, UNKNOWN } from '../../storage/types/streams/stream-lag.ts';
+import { DUPLICATES_F64, IDS_ADDED_F64 } from '../../storage/types/streams/stream-producers.ts';
+import { radixNodes } from '../../storage/types/streams/stream-radix-nodes.ts';
 import {
   STREAM_FIRST_ID,
   STREAM_LAST_ID,
   STREAM_MAX_DELETED_ID,
   type Streams,
-} from '../../storage/types/stream-value.ts';
+} from '../../storage/types/streams/stream-value.ts';
 import { replyEntry, replyId, replyTimes, streamsOf } from './stream-arguments.ts';
 import { GroupAccess, noGroupError } from './stream-group-lookup.ts';
 import { replyConsumer } from './stream-pending-list.ts';

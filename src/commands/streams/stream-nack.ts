@@ -6,8 +6,8 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_TIMES } from '../../storage/types/pending-entry.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { MAX_TIMES } from '../../storage/types/streams/pending-entry.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { idArgument, quoted } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 

@@ -5,8 +5,8 @@ import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { StreamGroups } from '../../storage/types/stream-group.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import type { StreamGroups } from '../../storage/types/streams/stream-group.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { endArgument, idArgument, replyId, replyTimes } from './stream-arguments.ts';
 import { GroupAccess } from './stream-group-lookup.ts';
 

@@ -6,15 +6,15 @@ import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import {
   DUPLICATES_F64,
   IDS_ADDED_F64,
   MAX_IDMP_DURATION_S,
   MAX_IDMP_IDS,
   MAX_PRODUCER_ID_BYTES,
-} from '../../storage/types/stream-producers.ts';
-import { LONE_PRODUCERS, type Streams } from '../../storage/types/stream-value.ts';
+} from '../../storage/types/streams/stream-producers.ts';
+import { LONE_PRODUCERS, type Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectArgument, effectId, idArgument, streamsOf } from './stream-arguments.ts';
 
 const MS_PER_S = 1000;

@@ -8,8 +8,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
-import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID } from '../../storage/types/stream-value.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
+import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID } from '../../storage/types/streams/stream-value.ts';
 import { endArgument, exactArgument, idArgument, replyEntry, streamsOf } from './stream-arguments.ts';
 
 const from = new StreamId();

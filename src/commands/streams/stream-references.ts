@@ -4,10 +4,10 @@
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
-import { MAX_ID, StreamId } from '../../storage/types/stream-id.ts';
-import { StreamIdList } from '../../storage/types/stream-id-list.ts';
-import type { TrimJudge } from '../../storage/types/stream-selective-trim.ts';
-import type { Streams } from '../../storage/types/stream-value.ts';
+import { MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
+import { StreamIdList } from '../../storage/types/streams/stream-id-list.ts';
+import type { TrimJudge } from '../../storage/types/streams/stream-selective-trim.ts';
+import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectIds } from './stream-effects.ts';
 
 /**

@@ -3,12 +3,12 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import type { RecordWriter } from '../../engine/api/record-sink.ts';
+import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { ID_FORM, MAX_ID, StreamId } from '../../storage/types/stream-id.ts';
-import { SelectiveTrim } from '../../storage/types/stream-selective-trim.ts';
-import { STREAM_FIRST_ID, type Streams, TRIM } from '../../storage/types/stream-value.ts';
+import { ID_FORM, MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
+import { SelectiveTrim } from '../../storage/types/streams/stream-selective-trim.ts';
+import { STREAM_FIRST_ID, type Streams, TRIM } from '../../storage/types/streams/stream-value.ts';
 import { effectId, INVALID_ID, idArgument, isCharacterArgument } from './stream-arguments.ts';
 import { effectIds } from './stream-effects.ts';
 import { IdempotentAdd } from './stream-idempotence.ts';

@@ -6,7 +6,7 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
-import { type ByteRange, commonLength, commonRuns } from '../../storage/types/common-subsequence.ts';
+import { type ByteRange, commonLength, commonRuns } from '../../storage/types/strings/common-subsequence.ts';
 
 const NOT_STRINGS = 'ERR The specified keys must contain string values';
 const LEN_AND_IDX = 'ERR If you want both the length and indexes, please just use IDX.';

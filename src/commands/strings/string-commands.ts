@@ -1,6 +1,6 @@
 /** String commands. */
 
-import type { CommandDocArgument, KeyFlag, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, KeyFlag, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -17,7 +17,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import { lcs } from './lcs.ts';
 import { digest } from './string-comparison.ts';

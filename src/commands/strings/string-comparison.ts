@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { digestText } from '../../storage/types/xxh3.ts';
+import { digestText } from '../../storage/types/strings/xxh3.ts';
 import { OPTION } from './string-options.ts';
 import { equalsArgument, isStringOrAbsent } from './string-value.ts';
 

@@ -1,6 +1,6 @@
 /** Joins the two ends of a connection without TCP: in one thread, or over a MessagePort (pipe-messages.ts). */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import type { OpenLink, ToClient, ToServer } from './pipe-messages.ts';

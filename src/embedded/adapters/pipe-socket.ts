@@ -1,5 +1,5 @@
 /** The server's end of a connection without TCP (pipe-messages.ts). */
-import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { LocalSocket } from '../../server/net/local-socket.ts';
 import { OutputQueue } from '../../server/net/output-queue.ts';

@@ -1,7 +1,7 @@
 /** The server's side of `share()`: admits threads, serves their rings, and takes their slots back when they have died. */
 import { MessageChannel, threadId, type Worker } from 'node:worker_threads';
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
-import { MAX_READERS } from '../../../native-free-shm/reader-flags.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { MAX_READERS } from '../../../native-free-shm/sync/reader-flags.ts';
 import { randomHex } from '../../env/random.ts';
 import { underAllLatches } from '../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';

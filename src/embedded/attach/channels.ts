@@ -6,7 +6,7 @@
  * Invariant 2: each end closes a channel exactly once, and its number is free when both have. So no late bytes reach its next user.
  */
 import Denque from 'denque';
-import { RING_MAX_KIND, RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
+import { RING_MAX_KIND, RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
 
 export interface ChannelListener {
   /** Gets the next bytes, buf[start, end). They are valid only during the call. */

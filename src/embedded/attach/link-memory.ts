@@ -1,7 +1,7 @@
 /** What a server and its attached threads share besides the data, and what they send each other to begin. */
 import type { MessagePort } from 'node:worker_threads';
-import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
-import { createRingMemory, resetRing } from '../../../native-free-shm/ring.ts';
+import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
+import { createRingMemory, resetRing } from '../../../native-free-shm/sync/ring.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';

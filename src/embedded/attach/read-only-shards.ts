@@ -3,8 +3,8 @@
  * changing"), so these classes stop a handler while nothing has changed, and the server runs the command instead. That also holds for commands
  * that are added later.
  */
-import { Arena } from '../../../native-free-shm/arena.ts';
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { CommandContext, type CommandContextDeps } from '../../engine/api/command-context.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import { Keyspace } from '../../storage/keyspace/keyspace.ts';

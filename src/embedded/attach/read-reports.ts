@@ -8,8 +8,8 @@
  *   a touch:  Int32 database | Int32 hash | the key          the kind of the message is the shard
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
-import type { Doorbell } from '../../../native-free-shm/doorbell.ts';
-import { RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
+import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Timer } from '../../env/host.ts';
 import type { Args } from '../../resp/args.ts';

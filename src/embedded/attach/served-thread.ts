@@ -1,5 +1,5 @@
 /** The server's end of the link to one attached thread. Each channel is an ordinary connection, so all rules for clients apply to it. */
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';

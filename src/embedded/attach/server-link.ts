@@ -1,7 +1,7 @@
 /** An attached thread's end of its link to the server: the channels, the waiting for replies, and the server's end. */
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ByteStream } from '../db/db-connection.ts';
 import { skeinError } from '../errors.ts';

@@ -1,6 +1,6 @@
 /** Which commands a `Db` runs, and in which form. */
 import type { Command } from '../../engine/api/command.ts';
-import { FLAG } from '../../engine/api/spec.ts';
+import { FLAG } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { skeinError } from '../errors.ts';
 

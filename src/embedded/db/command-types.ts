@@ -3,7 +3,7 @@
  * A test checks that the committed file is up to date.
  */
 import { CORE_RESULTS } from '../../commands/command-results.ts';
-import { type CommandDocArgument, FLAG } from '../../engine/api/spec.ts';
+import { type CommandDocArgument, FLAG } from '../../engine/api/spec/spec.ts';
 import { blocksOnRequest } from './command-forms.ts';
 import { isCount, isOneWord, isOpenBlock, nameInPair, type Parameter, type Signature } from './signature.ts';
 import { allSignatures } from './typed-methods.ts';

@@ -1,5 +1,5 @@
 /** The synchronous form of a database, over any CommandRunner. db-api.ts describes its methods. */
-import { FLAG } from '../../engine/api/spec.ts';
+import { FLAG } from '../../engine/api/spec/spec.ts';
 import { skeinError } from '../errors.ts';
 import { PromiseDb } from './async-db.ts';
 import { blocks, isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';

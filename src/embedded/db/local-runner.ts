@@ -11,9 +11,9 @@
  * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
  */
 import type { Command } from '../../engine/api/command.ts';
-import type { Session } from '../../engine/api/session.ts';
-import { ANSWERED } from '../../engine/api/verdict.ts';
-import { recordWaits } from '../../engine/dispatch/durability-waits.ts';
+import type { Session } from '../../engine/api/session/session.ts';
+import { ANSWERED } from '../../engine/api/session/verdict.ts';
+import { recordWaits } from '../../engine/dispatch/replies/durability-waits.ts';
 import { LOADING } from '../../engine/dispatch/gate.ts';
 import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
 import { sleep } from '../../env/pauses.ts';

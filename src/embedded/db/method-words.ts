@@ -1,6 +1,6 @@
 /** Turns the arguments of a typed method into the words of its command, as its signature says. */
 import { isUint8Array } from 'node:util/types';
-import type { CommandDocArgument } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import { skeinError } from '../errors.ts';
 import { isCount, isOpenBlock, nameInPair, type Signature } from './signature.ts';
 

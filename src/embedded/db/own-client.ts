@@ -1,5 +1,5 @@
 /** The clients through which a program uses its own server. */
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 
 /** Gives a session all rights, whatever the passwords and ACL rules are: the program owns the server. */

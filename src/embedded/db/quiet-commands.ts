@@ -4,9 +4,9 @@
  *
  * Invariant: a command that could be refused, have to wait, or have to be reported to a client goes to the dispatcher, before anything has changed.
  */
-import type { Latch } from '../../../native-free-shm/latch.ts';
+import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { Command } from '../../engine/api/command.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { ThreadFacts } from '../../engine/dispatch/gate.ts';

@@ -8,7 +8,7 @@
  * elements, such as `numkeys`, are computed.
  */
 import type { Command } from '../../engine/api/command.ts';
-import type { CommandDocArgument } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 
 /** A piece of a command. */
 export type Part =

@@ -6,7 +6,7 @@
 import type net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { setImmediate } from '../../env/real-time.ts';
-import { dial } from '../../server/net/dial.ts';
+import { dial } from '../../server/net/outgoing/dial.ts';
 import { DbConnection, type SentRequest } from '../db/db-connection.ts';
 import { Request } from '../db/request.ts';
 import { type CodedError, skeinError } from '../errors.ts';

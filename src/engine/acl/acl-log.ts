@@ -8,7 +8,7 @@
  * Invariant 1: `order` has each slot once.
  */
 import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
-import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 /** The upper limit for acllog-max-len. */
 export const ACL_LOG_SLOTS = 16_384;

@@ -1,5 +1,5 @@
 /** A pattern for keys or channels. Those with one '*', at their beginning or end, are compared as text, others by globMatch. */
-import { globMatch } from '../../storage/keyspace/glob.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 
 const STAR = '*';
 const SPECIAL = /[*?[\\]/;

@@ -1,5 +1,5 @@
 /**
- * The users of the server, known to all threads: a log in shared memory (native-free-shm/shared-record-log.ts), and in each thread an index
+ * The users of the server, known to all threads: a log in shared memory (native-free-shm/sync/shared-record-log.ts), and in each thread an index
  * of its records. A thread makes the User of a record only when it needs it, because that takes ten times the memory.
  *
  *   control   Int32: the words of the log, then the newest number of a user
@@ -13,7 +13,7 @@
  */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
+import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
 import { isOneWord } from './selector.ts';

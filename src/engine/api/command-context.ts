@@ -13,7 +13,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
+import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../storage/shard/rules-text.ts';
 import { NOTIFY, PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
@@ -21,21 +21,21 @@ import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits, WORK_PER_STEP } from './budget.ts';
-import { DurabilityRules } from './durability-rules.ts';
-import { removeExpiredKey } from './expired-keys.ts';
-import { KeyChanges } from './key-changes.ts';
-import type { KeyVersions } from './key-versions.ts';
+import { DurabilityRules } from './rules/durability-rules.ts';
+import { removeExpiredKey } from './records/expired-keys.ts';
+import { KeyChanges } from './records/key-changes.ts';
+import type { KeyVersions } from './records/key-versions.ts';
 import { LargeValues } from './large-values.ts';
-import { MemoryRules } from './memory-rules.ts';
-import { ModifiedKeys } from './modified-keys.ts';
-import type { ReadView } from './read-view.ts';
-import type { Placement } from './placement.ts';
-import type { RecordSink, RecordWriter } from './record-sink.ts';
-import { Records, type RecordingOperation } from './records.ts';
-import type { Session } from './session.ts';
-import type { StreamSink } from './stream-sink.ts';
-import { recordValue } from './value-record.ts';
-import type { CommandInfo } from './command-info.ts';
+import { MemoryRules } from './rules/memory-rules.ts';
+import { ModifiedKeys } from './records/modified-keys.ts';
+import type { ReadView } from './session/read-view.ts';
+import type { Placement } from './session/placement.ts';
+import type { RecordSink, RecordWriter } from './records/record-sink.ts';
+import { Records, type RecordingOperation } from './records/records.ts';
+import type { Session } from './session/session.ts';
+import type { StreamSink } from './records/stream-sink.ts';
+import { recordValue } from './records/value-record.ts';
+import type { CommandInfo } from './spec/command-info.ts';
 
 // The compiler turns constants of this module into immediates.
 const HITS = COUNTER.keyspaceHits;
@@ -109,7 +109,7 @@ export class CommandContext implements RecordingOperation {
   writes = false;
   /** The operation may have several commands (EXEC, scripts). Their records are one transaction. */
   isBatch = false;
-  /** A script runs the commands. Its flags decide whether they may run while memory is full (src/engine/dispatch/scripts.ts). */
+  /** A script runs the commands. Its flags decide whether they may run while memory is full (src/engine/dispatch/atomic/scripts.ts). */
   inScript = false;
   /** Scripts and functions of this thread; null only in tests. */
   scripting: ScriptRuntime | null = null;

@@ -8,8 +8,8 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { CommandError } from './command-error.ts';
 import type { LazyCode, Steps } from './command-steps.ts';
-import type { Session } from './session.ts';
-import type { CommandFacts } from './spec.ts';
+import type { Session } from './session/session.ts';
+import type { CommandFacts } from './spec/spec.ts';
 
 /**
  * Runs under the latches of the shards of all its keys. Checks everything before its first change (rule "half a change ends the process").

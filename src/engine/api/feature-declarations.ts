@@ -11,7 +11,7 @@ import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.
 import type { RedisModule } from '../stats/modules.ts';
 import type { AddedHelp } from './help-reply.ts';
 import type { CommandSpec, SessionHandler } from './command-spec.ts';
-import type { MissingCommands } from './unknown-commands.ts';
+import type { MissingCommands } from './spec/unknown-commands.ts';
 
 export interface FeatureDeclarations extends SettingsRules {
   /** These are always registered, because command ids must agree in all threads. */

@@ -11,7 +11,7 @@
  * Invariant 1: a pinned block does not change until `finish`, even if its key is changed or deleted.
  * Invariant 2: between commands `active` is false. If a command has to wait, its private blocks wait with it (`leave`, `use`).
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Args } from '../../resp/args.ts';
 import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';

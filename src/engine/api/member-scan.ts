@@ -5,7 +5,7 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
+import type { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
 import type { CommandContext } from './command-context.ts';
 import { type NamesOnlyWord, ScanRequest } from './scan-request.ts';
 import { typedRead } from './typed-entry.ts';

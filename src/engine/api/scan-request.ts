@@ -3,7 +3,7 @@
 import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
 import { digitsValue, parseInteger, parseLong } from '../../resp/numbers.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
-import { GlobPattern } from '../../storage/keyspace/glob-pattern.ts';
+import { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { ERR } from './errors.ts';
 

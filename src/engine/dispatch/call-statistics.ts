@@ -1,6 +1,6 @@
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ServerContext } from '../api/session.ts';
-import type { CommandInfo } from '../api/command-info.ts';
+import type { ServerContext } from '../api/session/session.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
 
 const MINUS = 45;
 

@@ -9,7 +9,7 @@ import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from '../api/command.ts';
 import { exceptionError } from '../api/errors.ts';
-import type { Session } from '../api/session.ts';
+import type { Session } from '../api/session/session.ts';
 
 /**
  * Returns the error reply for an exception of a command that has changed no data, and logs it if it is a bug. `command` is null for an

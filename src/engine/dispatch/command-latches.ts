@@ -2,9 +2,9 @@
  * The latches of a command's shards (`ctx.held`): taken in ascending order, all or none (rule "latch protocol", rule "wait without
  * latches").
  */
-import type { Doorbell } from '../../../native-free-shm/doorbell.ts';
-import { enqueueAll, type Latch } from '../../../native-free-shm/latch.ts';
-import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
+import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
+import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 

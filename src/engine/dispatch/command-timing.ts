@@ -24,16 +24,16 @@
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { SAMPLE_EVERY } from '../api/hot-keys.ts';
-import { isSecretArgument } from '../api/secret-arguments.ts';
-import { FLAG } from '../api/spec.ts';
+import { SAMPLE_EVERY } from '../api/session/hot-keys.ts';
+import { isSecretArgument } from '../api/spec/secret-arguments.ts';
+import { FLAG } from '../api/spec/spec.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
 import type { LatencyEvent, LatencyEvents } from '../stats/latency-events.ts';
 import type { LatencyHistograms } from '../stats/latency-histograms.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
-import type { CommandInfo } from '../api/command-info.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
 
 const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;

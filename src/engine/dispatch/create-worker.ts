@@ -1,7 +1,7 @@
 /** Creates all parts that run commands on one thread. The server's workers, tests and benchmarks use it. */
 
-import type { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
-import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { pageDiscarder } from '../../env/page-advice.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -14,29 +14,29 @@ import { WaiterQueues } from '../../storage/shard/waiter-queues.ts';
 import type { Users } from '../acl/users.ts';
 import type { CommandTable } from '../api/command.ts';
 import { CommandContext } from '../api/command-context.ts';
-import { JournalSink } from '../api/journal-sink.ts';
-import type { Placement } from '../api/placement.ts';
-import type { RecordSink } from '../api/record-sink.ts';
-import type { ServerContext } from '../api/session.ts';
-import { StreamSink } from '../api/stream-sink.ts';
+import { JournalSink } from '../api/records/journal-sink.ts';
+import type { Placement } from '../api/session/placement.ts';
+import type { RecordSink } from '../api/records/record-sink.ts';
+import type { ServerContext } from '../api/session/session.ts';
+import { StreamSink } from '../api/records/stream-sink.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
-import { BlockedClients } from './blocked-clients.ts';
+import { BlockedClients } from './waiting/blocked-clients.ts';
 import { CommandTiming } from './command-timing.ts';
 import { Dispatcher } from './dispatcher.ts';
-import { Evictor } from './evictor.ts';
+import { Evictor } from './memory/evictor.ts';
 import { Executor, type ExecutorDeps } from './executor.ts';
 import type { ThreadFacts } from './gate.ts';
 import { LocalExpiries } from './local-expiries.ts';
-import { MemoryBudget } from './memory-budget.ts';
+import { MemoryBudget } from './memory/memory-budget.ts';
 import { ClientViews } from './modes/client-views.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
 import { PipelineReader } from './pipeline-reader.ts';
-import { ReadyKeys } from './ready-keys.ts';
-import type { ReplyLedger } from './reply-ledger.ts';
-import type { WorkerRings } from './ring-transport.ts';
-import { Watches } from './watches.ts';
+import { ReadyKeys } from './waiting/ready-keys.ts';
+import type { ReplyLedger } from './replies/reply-ledger.ts';
+import type { WorkerRings } from './rings/ring-transport.ts';
+import { Watches } from './atomic/watches.ts';
 
 export interface WorkerDeps {
   commands: CommandTable;

@@ -10,28 +10,28 @@
  *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, a feature, or with the acceptor.
  */
 
-import type { LatchPriority } from '../../../native-free-shm/latch-priority.ts';
-import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
+import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command, CommandTable } from '../api/command.ts';
-import type { Placement } from '../api/placement.ts';
-import { REPLY_MODE } from '../api/reply-mode.ts';
-import type { ServerContext, Session } from '../api/session.ts';
-import { FLAG } from '../api/spec.ts';
-import { QUEUED_HEAP_BYTES, type Transaction } from '../api/transaction.ts';
-import { ANSWERED, BUSY, CONFIRM, DONE, GATE, LATER, PARKED, REDIRECT, RUN, type Verdict } from '../api/verdict.ts';
+import type { Placement } from '../api/session/placement.ts';
+import { REPLY_MODE } from '../api/session/reply-mode.ts';
+import type { ServerContext, Session } from '../api/session/session.ts';
+import { FLAG } from '../api/spec/spec.ts';
+import { QUEUED_HEAP_BYTES, type Transaction } from '../api/session/transaction.ts';
+import { ANSWERED, BUSY, CONFIRM, DONE, GATE, LATER, PARKED, REDIRECT, RUN, type Verdict } from '../api/session/verdict.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import type { BlockedClients } from './blocked-clients.ts';
+import type { BlockedClients } from './waiting/blocked-clients.ts';
 import { reportFailure } from './command-failures.ts';
-import { CommandReplies } from './command-replies.ts';
+import { CommandReplies } from './replies/command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
-import type { Evictor } from './evictor.ts';
+import type { Evictor } from './memory/evictor.ts';
 import type { Executor } from './executor.ts';
-import { ForwardedCommands } from './forwarded-commands.ts';
+import { ForwardedCommands } from './rings/forwarded-commands.ts';
 import {
   FEW_ARGUMENTS,
   type GateFacts,
@@ -43,23 +43,23 @@ import {
   refuseToSubscriber,
   whileSlotWaits,
 } from './gate.ts';
-import { hasLongPayload } from './long-payloads.ts';
-import type { MemoryBudget } from './memory-budget.ts';
+import { hasLongPayload } from './waiting/long-payloads.ts';
+import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, usesKeys } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
-import { PausedCommands } from './paused-commands.ts';
+import { PausedCommands } from './waiting/paused-commands.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
-import type { ReadyKeys } from './ready-keys.ts';
-import { decodeForward, decodeServed, encodeServed, MESSAGE } from './ring-messages.ts';
-import { RingTransport, type WorkerRings } from './ring-transport.ts';
-import { flagsWithScript } from './script-flags.ts';
-import { Scripts } from './scripts.ts';
+import type { ReadyKeys } from './waiting/ready-keys.ts';
+import { decodeForward, decodeServed, encodeServed, MESSAGE } from './rings/ring-messages.ts';
+import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
+import { flagsWithScript } from './atomic/script-flags.ts';
+import { Scripts } from './atomic/scripts.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
-import { Transactions } from './transactions.ts';
-import { WaitingCommands } from './waiting-commands.ts';
-import type { Watches } from './watches.ts';
-import type { CommandInfo } from '../api/command-info.ts';
+import { Transactions } from './atomic/transactions.ts';
+import { WaitingCommands } from './waiting/waiting-commands.ts';
+import type { Watches } from './atomic/watches.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
 
 const CHANGES = COUNTER.changes;
 const QUEUE_FULL = 'OOM there is no room for another queued command';

@@ -12,7 +12,7 @@
  *              process").
  */
 
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
@@ -26,22 +26,22 @@ import type { Command, CommandTable } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { CommandError } from '../api/command-error.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
-import { KeyVersions } from '../api/key-versions.ts';
+import { KeyVersions } from '../api/records/key-versions.ts';
 import type { LargeValues } from '../api/large-values.ts';
-import { FLAG } from '../api/spec.ts';
-import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
+import { FLAG } from '../api/spec/spec.ts';
+import { BUSY, DONE, GATE, type Verdict } from '../api/session/verdict.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
-import { BatchEffects } from './batch-effects.ts';
+import { BatchEffects } from './replies/batch-effects.ts';
 import { CommandLatches, type CommandLatchDeps } from './command-latches.ts';
-import { recordWaits } from './durability-waits.ts';
-import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './huge-writes.ts';
-import { KeyLocks } from './key-locks.ts';
-import type { MemoryBudget } from './memory-budget.ts';
+import { recordWaits } from './replies/durability-waits.ts';
+import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './memory/huge-writes.ts';
+import { KeyLocks } from './waiting/key-locks.ts';
+import type { MemoryBudget } from './memory/memory-budget.ts';
 import { VersionedCommands } from './modes/versioned-commands.ts';
 import { ShardRouter } from './shard-router.ts';
 import { ShardTime } from './shard-time.ts';
-import { ShownKeys } from './shown-keys.ts';
+import { ShownKeys } from './replies/shown-keys.ts';
 
 // A constant of this module is an immediate in compiled code, but a field of an imported object is not.
 const NEWEST_MS = SHARD_F64.newestMs;

@@ -13,7 +13,7 @@ import {
   STATE,
   WAIT_BITS,
 } from '../../storage/shard/shared-memory.ts';
-import { removeExpiredKey } from '../api/expired-keys.ts';
+import { removeExpiredKey } from '../api/records/expired-keys.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 

@@ -11,7 +11,7 @@ import type { CommandContext, ChangeListeners } from '../api/command-context.ts'
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { LocalExpiries } from './local-expiries.ts';
-import type { ReadyKeys } from './ready-keys.ts';
+import type { ReadyKeys } from './waiting/ready-keys.ts';
 
 const NO_KEY = Buffer.alloc(0);
 /** Marks the end of a whole database. Clients never see this event. */

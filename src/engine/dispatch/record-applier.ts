@@ -6,11 +6,11 @@
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { PayloadBuild } from '../../storage/keyspace/payload-build.ts';
+import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../api/command.ts';
-import { BUSY, DONE, GATE, type Verdict } from '../api/verdict.ts';
+import { BUSY, DONE, GATE, type Verdict } from '../api/session/verdict.ts';
 import type { Executor } from './executor.ts';
-import { continueBuild } from './long-payloads.ts';
+import { continueBuild } from './waiting/long-payloads.ts';
 import { NO_SUCH_DATABASE } from './record-errors.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 

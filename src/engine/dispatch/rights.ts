@@ -11,10 +11,10 @@ import {
   deniedPart,
   findDenial,
   nextDatabase,
-} from '../api/permission.ts';
-import { recordRefusal } from '../api/refusals.ts';
-import type { Session } from '../api/session.ts';
-import type { CommandInfo } from '../api/command-info.ts';
+} from '../api/session/permission.ts';
+import { recordRefusal } from '../api/session/refusals.ts';
+import type { Session } from '../api/session/session.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
 
 /** The reasons why EXEC refuses a queued command, by DENIED. */
 const CHANGED_REASONS = [

@@ -3,13 +3,13 @@
  * in slices under the latch, and skips a shard whose latch is busy.
  */
 
-import type { Latch } from '../../../native-free-shm/latch.ts';
+import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { estimateLifetimes } from '../../storage/shard/lifetimes.ts';
 import { INTEREST, PROCESS, SHARD, type ShardHeader, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { removeExpiredFields, removeExpiredKey } from '../api/expired-keys.ts';
+import { removeExpiredFields, removeExpiredKey } from '../api/records/expired-keys.ts';
 import type { ShardTime } from './shard-time.ts';
 
 /** Entries removed, or buckets rehashed, per acquisition of the latch. */

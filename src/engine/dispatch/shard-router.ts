@@ -1,15 +1,15 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
 
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { keyPositions } from '../api/command-keys.ts';
+import { keyPositions } from '../api/spec/command-keys.ts';
 import { ERR } from '../api/errors.ts';
-import { SHARD_CHOICE } from '../api/spec.ts';
-import { REACH, type CommandInfo } from '../api/command-info.ts';
+import { SHARD_CHOICE } from '../api/spec/spec.ts';
+import { REACH, type CommandInfo } from '../api/spec/command-info.ts';
 
 /** Outcomes of `route` that are not a shard. */
 export const SEVERAL_SHARDS = -1;

@@ -17,7 +17,7 @@ import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { MAX_HISTORY_BLUR_MS } from '../api/key-history.ts';
+import { MAX_HISTORY_BLUR_MS } from '../api/records/key-history.ts';
 
 /** After a smaller step back the time of a shard stands still until the clock has caught up. */
 export const TOLERANCE_MS = 50;

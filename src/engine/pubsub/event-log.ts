@@ -18,7 +18,7 @@
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 /** Kinds of records. */
 export const EVENT = {

@@ -1,5 +1,5 @@
 /** A worker's subscribers, by name and by pattern. */
-import { globMatch } from '../../storage/keyspace/glob.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import type { Listener } from './push-listener.ts';
 
 interface PatternListeners {

@@ -6,7 +6,7 @@
  *   received everything.
  */
 
-import { takeAll } from '../../../native-free-shm/deferred-cleanup.ts';
+import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ChangePushes } from './change-pushes.ts';
 import { ALL_SHARDS, EVENT, EventLog, LogRecord, MONITOR_TOPIC, READ_LOST, READ_MORE, WANT } from './event-log.ts';

@@ -1,4 +1,4 @@
-/** What pub/sub needs of a client connection. Session (src/engine/api/session.ts) implements Listener. */
+/** What pub/sub needs of a client connection. Session (src/engine/api/session/session.ts) implements Listener. */
 import type { HeapAccount } from '../../../native-free-shm/heap-budget.ts';
 import type { NodeShare } from '../../storage/shard/topology.ts';
 

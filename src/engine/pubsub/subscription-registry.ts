@@ -13,13 +13,13 @@
  * Invariant 3: an entry knows the last record that was appended for it. So a worker that has lost records knows whose they were.
  * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun closes the earlier ones.
  */
-import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/arena.ts';
-import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { HashTable } from '../../../native-free-shm/hash-table.ts';
-import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/word-lock.ts';
-import { globMatch } from '../../storage/keyspace/glob.ts';
+import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
+import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { EVENT, type EventLog, RECORD_HEADER_BYTES } from './event-log.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** Kinds of subscriptions. */
 export const TOPIC = { channel: 0, pattern: 1, shardChannel: 2 } as const;

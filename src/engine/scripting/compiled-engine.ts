@@ -9,7 +9,7 @@ import type { Library } from '../../lua/compiler/bindings.ts';
 import { compile, HEAP_BYTES_PER_CHARACTER } from '../../lua/compiler/compile.ts';
 import { LuaSyntaxError } from '../../lua/compiler/lexer.ts';
 import { baseFunctions } from '../../lua/library/base-library.ts';
-import { resetJsonSettings } from '../../lua/library/json-library.ts';
+import { resetJsonSettings } from '../../lua/library/json/json-library.ts';
 import { seedRandom } from '../../lua/library/math-library.ts';
 import { codeLength, forgetCode } from '../../lua/runtime/code-files.ts';
 import {

@@ -11,7 +11,7 @@
  * Invariant 2: the serial of a slot changes when its script is removed, so a handle never finds another script.
  */
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 export const MAX_EVAL_SCRIPTS = 500;
 

@@ -8,7 +8,7 @@
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
- *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see native-free-shm/shared-record-log.ts
+ *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see native-free-shm/sync/shared-record-log.ts
  *
  * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before they report that a
  *              function does not exist.
@@ -16,7 +16,7 @@
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/shared-record-log.ts';
+import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import { type Definition, definitionOf, definitionText } from '../../storage/keyspace/definitions.ts';
 import { createScriptSources, ScriptSources } from './script-sources.ts';
 

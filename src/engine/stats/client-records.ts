@@ -25,8 +25,8 @@
  * Invariant 6: the other numbers are single stores and may be from different moments.
  */
 import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
-import { spinPause } from '../../../native-free-shm/spin-pause.ts';
-import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 export const RECORD_BYTES = 1088;
 const RECORD_WORDS = RECORD_BYTES / 4;

@@ -8,7 +8,7 @@
  * Invariant 1: a code is written under the lock, and never changes once `codes in use` includes it.
  * Invariant 2: each thread writes its own counts only. A reset stores a baseline, which readers subtract.
  */
-import { spinPause } from '../../../native-free-shm/spin-pause.ts';
+import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 
 const CODES = 128;
 const OTHER = CODES - 1;

@@ -9,7 +9,7 @@
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
-import { lockWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 export const HOT_KEY_ENTRIES = 4096;
 const SLOTS = HOT_KEY_ENTRIES * 2;

@@ -1,5 +1,5 @@
 /**
- * The state of HOTKEYS, for all workers; see src/engine/api/hot-keys.ts.
+ * The state of HOTKEYS, for all workers; see src/engine/api/session/hot-keys.ts.
  *
  *   control  Float64: the numbers of CONTROL
  *   totals   Float64, TOTALS for each worker: microseconds and bytes of all commands, then those of the sampled ones, then those in the chosen slots

@@ -1,6 +1,6 @@
-/** The data for INFO. ServerContext (src/engine/api/session.ts) provides it. All of it is read without waiting for other threads. */
+/** The data for INFO. ServerContext (src/engine/api/session/session.ts) provides it. All of it is read without waiting for other threads. */
 
-import type { PagePool } from '../../../native-free-shm/page-pool.ts';
+import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
@@ -70,7 +70,7 @@ export interface InfoSource {
   readonly features: FeatureContext;
   /** The links to other nodes. A feature that has some sets it. */
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
-  /** See src/engine/api/placement.ts. */
+  /** See src/engine/api/session/placement.ts. */
   readonly placement: { readonly splitsBySlot: boolean; readonly sendsRedirects: boolean } | null;
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];

@@ -7,7 +7,7 @@
  * All threads read and write under the lock. That is cheap enough, because recorded events take milliseconds.
  * Invariant 1: sample n is at index n % 160. Events of the same second share a sample, which has the highest latency.
  */
-import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 export const LATENCY_EVENTS = [
   ...(['command', 'fast-command', 'command-unblocking'] as const),

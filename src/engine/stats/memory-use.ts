@@ -6,7 +6,7 @@
  *                                     | active                             | dirty |
  *                                     | blocks of data | free in slabs     |
  */
-import type { PagePool } from '../../../native-free-shm/page-pool.ts';
+import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { InfoSource, InfoSpace } from './info-source.ts';
 import { residentBytes } from './resident-memory.ts';
 

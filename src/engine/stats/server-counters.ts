@@ -1,5 +1,5 @@
 /** Counters for INFO. Each thread has a Float64Array and needs no lock: `counters[COUNTER.changes]++`. INFO shows the sums. */
-import type { Counters } from '../../../native-free-shm/counters.ts';
+import type { Counters } from '../../../native-free-shm/sync/counters.ts';
 
 /**
  * The counters that CONFIG RESETSTAT keeps. Save points use the changes, memory and threads in use are not statistics, and monitoring tools follow

@@ -4,7 +4,7 @@
  *   Int32 lock | unused | Float64 for each slot: the numbers of SLOT_METRICS
  */
 import { doublesOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 export const SLOT_METRICS: readonly string[] = ['cpu-usec', 'network-bytes-in', 'network-bytes-out'];
 

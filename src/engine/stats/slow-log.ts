@@ -11,7 +11,7 @@
  * Invariant 2: ids ascend in the ring, because entries get them under the lock.
  */
 import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
-import { underWordLock } from '../../../native-free-shm/word-lock.ts';
+import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { Args } from '../../resp/args.ts';

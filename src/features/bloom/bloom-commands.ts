@@ -1,5 +1,5 @@
 /** The table of the BF commands. `since` is the version of RedisBloom, as in Redis. */
-import type { CommandDocArgument } from '../../engine/api/spec.ts';
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
   double,
@@ -13,11 +13,11 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { bfAdd, bfCard, bfExists, bfInfo, bfInsert, bfMadd, bfMexists, bfReserve } from './filter-handlers.ts';
 import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
-declare module '../../engine/api/spec.ts' {
+declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
     bf: true;
   }

@@ -4,16 +4,16 @@
  *
  *   | module id | capacity | expansion | hashes | items | for each page that has a block, in order: its number, its bytes | end mark |
  */
-import type { BlockView } from '../../../native-free-shm/block-view.ts';
+import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { moduleReaders, writeNumberPart } from '../../storage/keyspace/module-values.ts';
-import { MODULE_PART } from '../../storage/keyspace/rdb-foreign-values.ts';
-import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
-import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
+import { moduleReaders, writeNumberPart } from '../../storage/keyspace/rdb/module-values.ts';
+import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
-import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.ts';
-import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { extentFor, MAX_EXPANSION, MAX_HASHES } from './filter-shape.ts';
 import { emptyBytes, Filters, filtersOf, pageCount, pageLength, ROOT, TYPE_BLOOM } from './filters.ts';
 

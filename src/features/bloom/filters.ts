@@ -7,13 +7,13 @@
  *
  * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these four numbers and the bits are the whole state.
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { MurmurHash64 } from '../../storage/types/murmur-hash.ts';
+import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
 import { type Extent, extentFor, layerBytes, MAX_HASHES, MAX_LAYERS, type Shape } from './filter-shape.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_BLOOM = 9;

@@ -5,7 +5,7 @@
  *   other nodes ──► BusMessages.deliver ──► the event log of the workers
  */
 
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import {
   createEventLog,
   EVENT,

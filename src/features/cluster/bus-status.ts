@@ -2,7 +2,7 @@
  * Statistics of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the topology table has the rest.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { SharedJson } from '../../../native-free-shm/shared-json.ts';
+import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import type { NodeRecord } from './bus/bus-types.ts';
 
 export type Contact = Pick<NodeRecord, 'pingSent' | 'pongReceived' | 'isConnected' | 'offset'>;

@@ -1,9 +1,9 @@
 /** The state that a cluster node keeps for a client that has sent ASKING or READONLY. */
 
-import { ClientState } from '../../engine/api/client-state.ts';
-import type { Session } from '../../engine/api/session.ts';
+import { ClientState } from '../../engine/api/session/client-state.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 
-declare module '../../engine/api/client-state.ts' {
+declare module '../../engine/api/session/client-state.ts' {
   interface ClientStates {
     cluster?: ClusterClient;
   }

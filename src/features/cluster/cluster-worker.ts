@@ -1,6 +1,6 @@
 /** The part of cluster mode that runs on a worker. */
 
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';

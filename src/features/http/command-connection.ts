@@ -1,6 +1,6 @@
 /** What the HTTP port needs of its worker: connections on which commands run as for any other client. */
 import type { Socket } from 'node:net';
-import type { ServerContext } from '../../engine/api/session.ts';
+import type { ServerContext } from '../../engine/api/session/session.ts';
 import type { CommandConnection, ReplySink } from '../../server/net/local-socket.ts';
 import type { DashboardLoad } from './dashboard-load.ts';
 import type { HttpMemory } from './http-memory.ts';

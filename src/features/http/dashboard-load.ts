@@ -7,8 +7,8 @@
  *
  *   Int32 lock │ Float64: COUNTS │ the buckets of one latency histogram │ calls and errors of each command
  */
-import { lockWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
-import type { ServerContext } from '../../engine/api/session.ts';
+import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
+import type { ServerContext } from '../../engine/api/session/session.ts';
 import { COMMAND_CAPACITY } from '../../engine/stats/command-stats.ts';
 import { BUCKETS } from '../../engine/stats/latency-histograms.ts';
 import { residentBytes } from '../../engine/stats/resident-memory.ts';

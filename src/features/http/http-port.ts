@@ -8,8 +8,8 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
-import { mayRun } from '../../engine/api/permission.ts';
-import type { Session } from '../../engine/api/session.ts';
+import { mayRun } from '../../engine/api/session/permission.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { Args } from '../../resp/args.ts';
 import { findForeign, findUnproven } from './browser-guard.ts';
 import type { Figures, HttpWorker } from './command-connection.ts';

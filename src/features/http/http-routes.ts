@@ -3,7 +3,7 @@
 import { streamEvents } from './event-streams.ts';
 import { answerLiveness, answerReadiness } from './health-checks.ts';
 import type { HttpExchange } from './http-exchange.ts';
-import { answerMetrics } from './metrics.ts';
+import { answerMetrics } from './metrics/metrics.ts';
 import { runFromBody, runFromPath, runPipeline, runTransaction } from './rest-commands.ts';
 import { answerStats } from './server-stats.ts';
 

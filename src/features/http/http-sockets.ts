@@ -1,6 +1,6 @@
 /** Gives HTTP connections to the worker's HTTP server, which is only loaded if there is an HTTP port. */
 import type { Socket } from 'node:net';
-import type { TlsHandshakes } from '../../server/net/tls-handshakes.ts';
+import type { TlsHandshakes } from '../../server/net/tls/tls-handshakes.ts';
 import type { HttpWorker } from './command-connection.ts';
 import type { HttpPort } from './http-port.ts';
 

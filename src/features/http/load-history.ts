@@ -3,7 +3,7 @@
  *
  *   Int32 lock │ Int32 next row │ rows of Float64: the time, then MEASURES, with NaN for null
  */
-import { lockWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { emptySample, MEASURES, type Sample, sampleBetween, sampleOf, type Totals } from './dashboard/load-sample.ts';
 import { HISTORY_STEP_MS } from './http-memory.ts';
 

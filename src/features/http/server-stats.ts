@@ -1,7 +1,7 @@
 /** Serves `/figures`, the dashboard's statistics, and `/figures/history`. All counts begin with the process, so that readers can compute differences. */
 
-import { infoCommands } from '../../engine/api/info-commands.ts';
-import type { ServerContext } from '../../engine/api/session.ts';
+import { infoCommands } from '../../engine/api/spec/info-commands.ts';
+import type { ServerContext } from '../../engine/api/session/session.ts';
 import { infoText } from '../../engine/stats/info.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
 import type { Figures } from './command-connection.ts';

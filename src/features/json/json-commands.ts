@@ -1,6 +1,6 @@
 /** The table of the JSON commands. `since` is the version of RedisJSON, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
-import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -15,7 +15,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import {
   jsonArrappend,
   jsonArrinsert,
@@ -44,7 +44,7 @@ import { jsonSet, LongValue } from './commands/set-documents.ts';
 import { jsonMset } from './commands/set-many.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
-declare module '../../engine/api/spec.ts' {
+declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
     json: true;
   }

@@ -1,13 +1,13 @@
 /** Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string, the text. */
-import { type BlockView, LiveView } from '../../../native-free-shm/block-view.ts';
+import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
-import { moduleReaders } from '../../storage/keyspace/module-values.ts';
-import { MODULE_PART } from '../../storage/keyspace/rdb-foreign-values.ts';
-import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
-import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
+import { moduleReaders } from '../../storage/keyspace/rdb/module-values.ts';
+import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
-import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.ts';
-import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { JsonError } from './json-error.ts';
 import { TEXT, TEXT_HEADER_BYTES } from './store/blocks.ts';
 import { checkDocumentBytes } from './store/change-plan.ts';

@@ -2,18 +2,18 @@
  * The DUMP payload of a key. A large value is read in steps, as a reader of block versions: its lock stops clients, but not expiry, eviction
  * or a load.
  */
-import { VersionView } from '../../../native-free-shm/block-versions.ts';
+import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { type Dialect, EXACT_DIALECT, OWN_DIALECT, REDIS_7 } from '../../storage/keyspace/dialects.ts';
+import { type Dialect, EXACT_DIALECT, OWN_DIALECT, REDIS_7 } from '../../storage/keyspace/rdb/dialects.ts';
 import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { isLossyIn, PAYLOAD_TAIL_BYTES, payloadOf, rdbTypeIn } from '../../storage/keyspace/rdb-payload.ts';
-import { payloadVersionFor } from '../../storage/keyspace/rdb-types.ts';
-import { RdbValueWriter } from '../../storage/keyspace/rdb-value-writer.ts';
+import { isLossyIn, PAYLOAD_TAIL_BYTES, payloadOf, rdbTypeIn } from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { payloadVersionFor } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { RdbValueWriter } from '../../storage/keyspace/rdb/rdb-value-writer.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
-import { Crc64 } from '../../storage/types/crc64.ts';
-import { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { Crc64 } from '../../storage/types/encodings/crc64.ts';
+import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 
 const SIZE_SAMPLES = 16;
 const STEP_BYTES = 16 * 1024;

@@ -1,12 +1,12 @@
 /** The MIGRATE commands of one worker's clients: their locks and their replies. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { INTEREST } from '../../storage/shard/shared-memory.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
-import type { CommandInfo } from '../../engine/api/command-info.ts';
+import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 
 interface Move {
   session: Session;

@@ -2,10 +2,10 @@
 
 import { dumpDialect } from '../../engine/api/dump-dialect.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import { type RespLink, RespLinkError, type Words } from '../../server/net/resp-link.ts';
+import { type RespLink, RespLinkError, type Words } from '../../server/net/outgoing/resp-link.ts';
 import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import type { Dialect } from '../../storage/keyspace/dialects.ts';
+import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { historyKey, isHistoryKey, isSessionKey } from '../../storage/keyspace/own-keys.ts';

@@ -1,9 +1,9 @@
 /** The idle links of one worker. A MIGRATE has its link to itself. */
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Timer } from '../../env/host.ts';
-import { RespLink, RespLinkError } from '../../server/net/resp-link.ts';
+import { RespLink, RespLinkError } from '../../server/net/outgoing/resp-link.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { DIALECTS, type Dialect, dialectOfInfo, OWN_DIALECT } from '../../storage/keyspace/dialects.ts';
+import { DIALECTS, type Dialect, dialectOfInfo, OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import type { KeyMoveRequest } from './key-move.ts';
 
 const MAX_IDLE_LINKS = 64;

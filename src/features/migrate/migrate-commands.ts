@@ -15,7 +15,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { migrate, migratedKeys } from './migrate.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 

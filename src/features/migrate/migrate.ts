@@ -2,7 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { mayRun } from '../../engine/api/permission.ts';
+import { mayRun } from '../../engine/api/session/permission.ts';
 import { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

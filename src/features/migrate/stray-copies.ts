@@ -3,7 +3,7 @@
  * is removed before the key is unlocked.
  */
 
-import { type RespLink, RespLinkError } from '../../server/net/resp-link.ts';
+import { type RespLink, RespLinkError } from '../../server/net/outgoing/resp-link.ts';
 import type { KeyMoveRequest } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 

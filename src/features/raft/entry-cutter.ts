@@ -10,7 +10,7 @@
  */
 
 import Denque from 'denque';
-import { ChainReader } from '../../../native-free-shm/block-chain.ts';
+import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';

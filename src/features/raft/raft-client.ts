@@ -1,12 +1,12 @@
 /** What a member of a Raft group keeps for each client. */
 
 import type { User } from '../../engine/acl/user.ts';
-import { ClientState } from '../../engine/api/client-state.ts';
-import type { Session } from '../../engine/api/session.ts';
+import { ClientState } from '../../engine/api/session/client-state.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { READ_MODE } from './raft-memory.ts';
 import { LINK_STATE, outputLimitError, type Relayed } from './relayed.ts';
 
-declare module '../../engine/api/client-state.ts' {
+declare module '../../engine/api/session/client-state.ts' {
   interface ClientStates {
     raft?: RaftClient;
   }

@@ -24,7 +24,7 @@ declare module '../../engine/stats/info-source.ts' {
   }
 }
 
-declare module '../../engine/api/acceptor-requests.ts' {
+declare module '../../engine/api/session/acceptor-requests.ts' {
   interface FeatureRequests {
     raft: { kind: 'raft'; request: RaftRequest } | { kind: 'change-users'; command: UserCommand };
   }

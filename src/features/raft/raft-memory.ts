@@ -10,7 +10,7 @@
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { SharedJson } from '../../../native-free-shm/shared-json.ts';
+import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { PROCESS, type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Members, NodeId, Role } from './core/raft-types.ts';

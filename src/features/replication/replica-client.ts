@@ -1,12 +1,12 @@
 /** What a master keeps for the connection of a replica. */
 
-import { ClientState } from '../../engine/api/client-state.ts';
-import { REPLY_MODE } from '../../engine/api/reply-mode.ts';
-import type { Session } from '../../engine/api/session.ts';
+import { ClientState } from '../../engine/api/session/client-state.ts';
+import { REPLY_MODE } from '../../engine/api/session/reply-mode.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import { defaultReplicaOptions } from '../../storage/backlog/replica-options.ts';
 
-declare module '../../engine/api/client-state.ts' {
+declare module '../../engine/api/session/client-state.ts' {
   interface ClientStates {
     replication?: ReplicaClient;
   }

@@ -1,6 +1,6 @@
 /** Commands of replication. */
 
-import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -12,7 +12,7 @@ import {
   sessionCommandFamily,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { psync, replconf, sync } from './replica-link.ts';
 import { failover, replicaof, role } from './replication.ts';
 import { wait, waitaof } from './wait.ts';

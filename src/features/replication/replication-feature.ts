@@ -17,7 +17,7 @@ declare module '../../engine/stats/info-source.ts' {
   }
 }
 
-declare module '../../engine/api/acceptor-requests.ts' {
+declare module '../../engine/api/session/acceptor-requests.ts' {
   interface FeatureRequests {
     replication: ReplicationRequest;
   }

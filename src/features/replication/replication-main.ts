@@ -1,6 +1,6 @@
 /** Replication on the main thread: the role, full synchronizations and failovers. */
 
-import type { Asker } from '../../engine/api/acceptor-requests.ts';
+import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import { oneReply } from '../../server/main/acceptor-failures.ts';

@@ -4,7 +4,7 @@ import { choice, custom, INT_MAX, integer, LONG_MAX, size, text, yesNo } from '.
 import { Refusal, type RewriteLine, type SettingValue, WordsCodec } from '../../config/settings-codec.ts';
 import { WRONG_COUNT } from '../../config/settings-codec-lists.ts';
 import { joinWords, parseLooseInteger } from '../../config/settings-words.ts';
-import { PEER_DIALECT_NAMES } from '../../storage/keyspace/dialects.ts';
+import { PEER_DIALECT_NAMES } from '../../storage/keyspace/rdb/dialects.ts';
 
 class MasterCodec extends WordsCodec {
   readonly accepts = 'host port | no one';

@@ -1,9 +1,9 @@
 /** Replication on a worker: the feeds of its replicas, its readers of the change feed, and on worker 0 the link to the master. */
 
-import { NO_SESSION } from '../../engine/api/acceptor-requests.ts';
+import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
 import { realDirectory, systemFiles } from '../../env/files.ts';
-import { shardsOf } from '../../server/persistence/load-shares.ts';
-import type { LoadJob } from '../../server/persistence/worker-replay.ts';
+import { shardsOf } from '../../server/persistence/loading/load-shares.ts';
+import type { LoadJob } from '../../server/persistence/loading/worker-replay.ts';
 import { underAllLatches } from '../../server/threads/all-latches.ts';
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';

@@ -3,8 +3,8 @@
 import { msArgument } from '../../commands/blocking/blocking.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
-import { areSynced, endPositions } from '../../engine/api/journal-positions.ts';
-import type { Session } from '../../engine/api/session.ts';
+import { areSynced, endPositions } from '../../engine/api/records/journal-positions.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 

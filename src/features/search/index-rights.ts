@@ -1,7 +1,7 @@
 /** Who may use an index. Its commands name no keys, so the core cannot check that. */
 import { KEY_USE } from '../../engine/acl/selector.ts';
-import { mayUsePrefixes } from '../../engine/api/permission.ts';
-import type { Session } from '../../engine/api/session.ts';
+import { mayUsePrefixes } from '../../engine/api/session/permission.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { IndexDefinition } from './definitions/schema.ts';
 import { SearchError } from './search-error.ts';

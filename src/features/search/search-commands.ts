@@ -1,7 +1,7 @@
 /** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
-import type { Session } from '../../engine/api/session.ts';
-import type { CommandDocArgument, FlagName, ResultType } from '../../engine/api/spec.ts';
+import type { Session } from '../../engine/api/session/session.ts';
+import type { CommandDocArgument, FlagName, ResultType } from '../../engine/api/spec/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
@@ -10,10 +10,10 @@ import {
   optionalToken,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { globMatch } from '../../storage/keyspace/glob.ts';
+import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { cursorDel, cursorRead } from './aggregate/cursor-commands.ts';
 import { CURSOR_SHARD } from './aggregate/cursors.ts';
 import { ftAggregate } from './aggregate/ft-aggregate.ts';
@@ -44,7 +44,7 @@ import {
 } from './search-syntax.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
-declare module '../../engine/api/spec.ts' {
+declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
     search: true;
   }

@@ -1,5 +1,5 @@
 /** The arguments and results of the search commands, for COMMAND DOCS, the help of clients, and the methods of `server.db`. */
-import type { CommandDocArgument, ResultType } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, ResultType } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -11,7 +11,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 
 export const INDEX = text('index');
 

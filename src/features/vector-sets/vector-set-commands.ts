@@ -1,6 +1,6 @@
 /** The table of the commands of vector sets. */
 
-import type { CommandDocArgument, FlagName } from '../../engine/api/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -17,13 +17,13 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec-parts.ts';
+} from '../../engine/api/spec/spec-parts.ts';
 import { vadd, vrem, vsetattr } from './change-elements.ts';
 import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } from './read-elements.ts';
 import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
-declare module '../../engine/api/spec.ts' {
+declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
     'vector-set': true;
   }

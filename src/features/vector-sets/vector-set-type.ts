@@ -5,16 +5,16 @@
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |
  */
-import type { BlockView } from '../../../native-free-shm/block-view.ts';
-import { TreeWalk } from '../../../native-free-shm/tree-walk.ts';
+import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
+import { TreeWalk } from '../../../native-free-shm/tables/tree-walk.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
-import { moduleReaders, writeNumberPart } from '../../storage/keyspace/module-values.ts';
-import { MODULE_PART } from '../../storage/keyspace/rdb-foreign-values.ts';
-import { RDB_TYPE } from '../../storage/keyspace/rdb-types.ts';
-import { moduleId } from '../../storage/keyspace/rdb-unknown.ts';
+import { moduleReaders, writeNumberPart } from '../../storage/keyspace/rdb/module-values.ts';
+import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
-import { DamagedRdbError, type RdbReader } from '../../storage/types/rdb-reader.ts';
-import type { RdbWriter } from '../../storage/types/rdb-writer.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { MAX_DIMENSIONS } from '../vectors/distances.ts';
 import { decode, LINKS, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
 import {

@@ -12,7 +12,7 @@
  * Invariant 1: the centre is the mean of the first CENTRE_SAMPLES vectors. No row uses it before, and it never changes afterwards.
  * Invariant 2: `error` and `length` are never too small. A vector that is too long to be rounded has an infinite error.
  */
-import { MAX_SMALL_BYTES } from '../../../native-free-shm/size-classes.ts';
+import { MAX_SMALL_BYTES } from '../../../native-free-shm/memory/size-classes.ts';
 
 export const ROOT = { dimensions: 0, metric: 1, directory: 2, blocks: 3, samples: 4, count: 5 } as const;
 /** The index of the blocks' bytes among the root's doubles. */

@@ -1,6 +1,6 @@
 /** Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and keeps the true vectors. */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, normalize, normalizingFactor } from './distances.ts';
 import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
 import {
@@ -16,7 +16,7 @@ import {
   rowBytesFor,
   rowsPerBlockFor,
 } from './row-layout.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const MIN_DIRECTORY_BYTES = 16;
 

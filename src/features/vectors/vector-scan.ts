@@ -14,7 +14,7 @@ import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './ker
 import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round distances to float32. */
 const SLACK = 2 ** -21;

@@ -1,6 +1,6 @@
 /** Exceptions in the acceptor's handlers for commands. Those that change no data answer with an error, and the server goes on. */
 
-import type { AcceptorRequest, Asker } from '../../engine/api/acceptor-requests.ts';
+import type { AcceptorRequest, Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { exceptionError } from '../../engine/api/errors.ts';
 import { ServerEndedError } from '../../env/host.ts';
 import { isError } from '../../env/thrown.ts';

@@ -1,8 +1,8 @@
 /** What the acceptor does for workers: a handler for each message of `FromWorker`. */
 
-import { heldByMe } from '../../../native-free-shm/latch-watch.ts';
+import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { failed } from '../../config/settings-config.ts';
-import type { Asker } from '../../engine/api/acceptor-requests.ts';
+import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
 import { answerClaim, claimsOf } from '../persistence/directory-claim.ts';

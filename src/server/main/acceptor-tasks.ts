@@ -1,8 +1,8 @@
 /** The periodic tasks of the acceptor, which run once in the process. To add one, add it to the list. */
 
 import { ROUND_MS } from '../net/load-meter.ts';
-import { TlsReload } from '../net/tls-reload.ts';
-import { TlsStore } from '../net/tls-store.ts';
+import { TlsReload } from '../net/tls/tls-reload.ts';
+import { TlsStore } from '../net/tls/tls-store.ts';
 import { WATCH_EVERY_MS } from '../persistence/directory-watch.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { Acceptor } from './acceptor.ts';

@@ -10,7 +10,7 @@ import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { addSettings } from '../../config/settings-table.ts';
 import { addCategories } from '../../engine/acl/categories.ts';
 import { CommandTable } from '../../engine/api/command.ts';
-import { addWrappedRecord } from '../../engine/api/dialect-records.ts';
+import { addWrappedRecord } from '../../engine/api/records/dialect-records.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import { addHelp } from '../../engine/api/help-reply.ts';
@@ -26,7 +26,7 @@ import type { WorkerFeature } from '../worker/worker-part.ts';
 import type { Acceptor } from './acceptor.ts';
 import type { RecoverableRequests } from './acceptor-failures.ts';
 import type { ShutdownHooks } from './shutdown.ts';
-import { addMissingCommands } from '../../engine/api/unknown-commands.ts';
+import { addMissingCommands } from '../../engine/api/spec/unknown-commands.ts';
 
 export interface Feature extends WorkerFeature {
   /** Called on the main thread before the shared memory exists. It may end the server. */

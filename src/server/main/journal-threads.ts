@@ -1,6 +1,6 @@
 /** Starts the threads that write and sync the journals, and logs what they report. */
 import type { Worker } from 'node:worker_threads';
-import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
+import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';

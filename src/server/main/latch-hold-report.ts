@@ -2,7 +2,7 @@
  * Logs threads that hold latches for long, and the command that they run. Nothing else happens to a long command: others wait for it, as in
  * Redis.
  */
-import { LatchWatch, type LongHold } from '../../../native-free-shm/latch-watch.ts';
+import { LatchWatch, type LongHold } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import type { Host } from '../../env/host.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';

@@ -1,6 +1,6 @@
 /** Creates all memory that the threads of the process share. */
 
-import { Counters } from '../../../native-free-shm/counters.ts';
+import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import type { SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import { createAclLog } from '../../engine/acl/acl-log.ts';
 import { createUsers } from '../../engine/acl/users.ts';
@@ -29,7 +29,7 @@ import { SLOTS } from '../../storage/keyspace/slot.ts';
 import { logCapacity, poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { createTopologyMemory } from '../../storage/shard/topology.ts';
-import { TlsStore } from '../net/tls-store.ts';
+import { TlsStore } from '../net/tls/tls-store.ts';
 import type { DataMode } from '../persistence/data-directory.ts';
 import { clientCapacity } from '../threads/open-files.ts';
 import type { ThreadStart } from '../threads/thread-messages.ts';

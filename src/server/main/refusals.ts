@@ -10,7 +10,7 @@ import { allPorts, FEATURE_PORTS, type PortKind } from '../../config/listeners.t
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host } from '../../env/host.ts';
 import { closeWith, TOO_MANY } from '../net/refused-connections.ts';
-import type { TlsHandshakes } from '../net/tls-handshakes.ts';
+import type { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { MAX_REFUSED } from '../threads/open-files.ts';
 
 const MAX_WAIT_MS = 10_000;

@@ -14,7 +14,7 @@
 import { rmSync } from 'node:fs';
 import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
-import type { ShutdownRequest } from '../../engine/api/acceptor-requests.ts';
+import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';

@@ -4,10 +4,10 @@
  * Invariant 1: one change runs at a time, so a thread that is about to end does not return to service.
  * Invariant 2: all workers have their rings to a new worker before it starts.
  */
-import { createRingMemory } from '../../../native-free-shm/ring.ts';
+import { createRingMemory } from '../../../native-free-shm/sync/ring.ts';
 import { spreadShards } from '../../storage/shard/shard-owners.ts';
 import { FIRST_WORKER, LOADING_BITS } from '../../storage/shard/shared-memory.ts';
-import type { SocketPassage } from '../net/socket-passage.ts';
+import type { SocketPassage } from '../net/passage/socket-passage.ts';
 import { startWorkerThread, type WorkerLink } from '../threads/supervisor.ts';
 import type { Rings, SocketSource, ThreadStart } from '../threads/thread-messages.ts';
 import { type WorkerRange, workerRange } from '../threads/worker-count.ts';

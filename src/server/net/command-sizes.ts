@@ -1,5 +1,5 @@
 /** Reports the sizes of a connection's requests and replies to COMMANDLOG and HOTKEYS. */
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 
 /**

@@ -3,7 +3,7 @@ import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { OUTPUT_LIMIT_NUMBERS } from '../../config/settings-codec-lists.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
-import { loggedFrom } from '../../engine/api/size-logs.ts';
+import { loggedFrom } from '../../engine/api/session/size-logs.ts';
 
 /** client-output-buffer-limit for one class of connections; Infinity where the setting is 0. */
 export interface OutputLimit {

@@ -1,6 +1,6 @@
 /** The unsent output of a client (in the outbox, in the kernel's queue, pending pushes), and the limits on it. */
 
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Host } from '../../env/host.ts';

@@ -1,5 +1,5 @@
 /** What a connection needs of its worker. */
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';

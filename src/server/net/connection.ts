@@ -21,8 +21,8 @@
  *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
  */
 
-import type { Peer, Session } from '../../engine/api/session.ts';
-import { ANSWERED, LATER } from '../../engine/api/verdict.ts';
+import type { Peer, Session } from '../../engine/api/session/session.ts';
+import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';

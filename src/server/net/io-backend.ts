@@ -6,7 +6,7 @@ import { fallbacksInUse } from './node-internals/fallbacks.ts';
 import { NodeTransport } from './node-transport.ts';
 import { ReadBuffer } from './socket-adoption.ts';
 import type { Transport } from './transport.ts';
-import { UringTransport } from './uring-transport.ts';
+import { UringTransport } from './uring/uring-transport.ts';
 
 /** Returns why this process cannot use io_uring, or null if it can. */
 export function uringError(): string | null {

@@ -1,5 +1,5 @@
 /** What stands for a client's socket where the client is this process itself: the port of a feature, or the program around an embedded server. */
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 
 export interface ReplySink {
   /** Receives buf[start, end), which are whole replies. Returns true if it is done with the bytes, or false if it keeps them until `taken`. */

@@ -20,8 +20,8 @@
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { BatchEffects } from '../../engine/dispatch/batch-effects.ts';
-import { withErrors } from '../../engine/dispatch/written-replies.ts';
+import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
+import { withErrors } from '../../engine/dispatch/replies/written-replies.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';

@@ -1,6 +1,6 @@
 /** Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared bytes. */
 
-import type { BatchEffects } from '../../engine/dispatch/batch-effects.ts';
+import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

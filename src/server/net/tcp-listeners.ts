@@ -8,7 +8,7 @@ import type { SettingValue } from '../../config/settings-codec.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import { listenTcp } from './listener.ts';
-import { TLS_REFUSED, type TlsStore, updateTls } from './tls-store.ts';
+import { TLS_REFUSED, type TlsStore, updateTls } from './tls/tls-store.ts';
 
 /** The ports after a free port may be taken, so several free ports are tried. */
 const FREE_PORT_ATTEMPTS = 20;

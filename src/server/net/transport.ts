@@ -4,7 +4,7 @@ import type { OutputWriter } from './local-socket.ts';
 import { releaseHandle } from './node-internals/handles.ts';
 import { type ByteSink, isEncrypted, readNow } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
-import { TlsWriter } from './tls-writer.ts';
+import { TlsWriter } from './tls/tls-writer.ts';
 
 export interface TurnListener {
   /** Called after the calls of ByteSink.lookAhead. All input that is passed on until `endTurn` has arrived by now. */

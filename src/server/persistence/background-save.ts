@@ -1,10 +1,10 @@
 /** Tasks of the background thread: writes an RDB file of a snapshot, and syncs files. */
 
-import { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { errnoOf, type Files, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
-import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
-import { RdbOutput, type RdbSink } from '../../storage/files/rdb-output.ts';
+import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
+import { RdbOutput, type RdbSink } from '../../storage/files/rdb/rdb-output.ts';
 import { EntryTooLarge, RestoreOutput } from '../../storage/files/restore-output.ts';
 import {
   releaseSnapshot,
@@ -12,7 +12,7 @@ import {
   SnapshotStopped,
   SnapshotWriter,
 } from '../../storage/files/snapshot-writer.ts';
-import { DIALECTS } from '../../storage/keyspace/dialects.ts';
+import { DIALECTS } from '../../storage/keyspace/rdb/dialects.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import {
   emptySaveResult,

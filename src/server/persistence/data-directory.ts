@@ -22,7 +22,7 @@ import {
   sweepShard,
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
-import { readAuxFields } from '../../storage/files/rdb-aux.ts';
+import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { completeShards, cutShards, type RecoveredShard, scanOrders, startOf } from '../../storage/files/recovery.ts';
 import { fenceOffRedis } from '../../storage/files/redis-fence.ts';
 import {
@@ -37,8 +37,8 @@ import type { Supervisor } from '../threads/supervisor.ts';
 import { writeDataSet } from './data-set-writer.ts';
 import { claimsOf } from './directory-claim.ts';
 import { wantedPolicies } from './journal-switch.ts';
-import { loadRdbFile, replayShards, scanShards } from './load-requests.ts';
-import { type LoadTotals, loadRedisData } from './redis-takeover.ts';
+import { loadRdbFile, replayShards, scanShards } from './loading/load-requests.ts';
+import { type LoadTotals, loadRedisData } from './loading/redis-takeover.ts';
 import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
 

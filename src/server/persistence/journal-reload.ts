@@ -22,7 +22,7 @@ import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { type Claims, ELSEWHERE, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
-import { type Loaders, replayShards } from './load-requests.ts';
+import { type Loaders, replayShards } from './loading/load-requests.ts';
 import { switchMemoryRules } from './memory-rule-switch.ts';
 import type { Snapshots } from './snapshots.ts';
 

@@ -4,7 +4,7 @@
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
-import { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { closeQuietly, systemFiles } from '../../env/files.ts';
 import { type DataSetLocation, replaceDataSet } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';

@@ -1,10 +1,10 @@
 /** Writes the keys of a shard as journal records. */
-import type { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import type { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import type { BaseWriter } from '../../storage/files/journal-file.ts';
 import { definitionOf } from '../../storage/keyspace/definitions.ts';
 import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { payloadOf } from '../../storage/keyspace/rdb-payload.ts';
+import { payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
 
 /** The receiver of the records: a base file, or a journal in use. */
 export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;

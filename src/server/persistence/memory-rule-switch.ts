@@ -1,5 +1,5 @@
 /** Changes the memory rules while the server runs: counts the bytes of all keys anew, under the latches of all shards. */
-import { MemoryRules } from '../../engine/api/memory-rules.ts';
+import { MemoryRules } from '../../engine/api/rules/memory-rules.ts';
 import { MEMORY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { underAllLatches } from '../threads/all-latches.ts';

@@ -1,6 +1,6 @@
 /** Passes a snapshot from the background thread to the workers that send it to replicas. */
-import { BroadcastPipe } from '../../../native-free-shm/broadcast-pipe.ts';
-import type { RdbSink } from '../../storage/files/rdb-output.ts';
+import { BroadcastPipe } from '../../../native-free-shm/sync/broadcast-pipe.ts';
+import type { RdbSink } from '../../storage/files/rdb/rdb-output.ts';
 import { SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';

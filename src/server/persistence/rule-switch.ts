@@ -4,7 +4,7 @@
  *
  * Invariant 1: if a key is journalled, its value is in the journal; if it is not, the journal has no value of it.
  */
-import { DurabilityRules } from '../../engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
 import { Journal } from '../../storage/journal/journal.ts';

@@ -1,7 +1,7 @@
 /** Decides when snapshots are taken and the journal is rewritten: on request, at save points, when the journal has grown. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
-import type { SaveHow } from '../../engine/api/acceptor-requests.ts';
+import type { SaveHow } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemFiles } from '../../env/files.ts';

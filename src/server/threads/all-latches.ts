@@ -6,7 +6,7 @@
  *              nothing before it has priority, because its position in the queue cannot be given back.
  */
 
-import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/latch.ts';
+import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/sync/latch.ts';
 import { pause, sleep } from '../../env/pauses.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 

@@ -1,8 +1,8 @@
 /** Tasks of the background thread, and their results. */
 
-import type { PipeMemory } from '../../../native-free-shm/broadcast-pipe.ts';
+import type { PipeMemory } from '../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
-import type { DialectName } from '../../storage/keyspace/dialects.ts';
+import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 
 /** One RDB file of a snapshot. */

@@ -1,5 +1,5 @@
 /** The acceptor's care for free pages: it prefaults those that growing data will need, and returns the others to the system. */
-import { PoolKeeper } from '../../../native-free-shm/pool-keeper.ts';
+import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host } from '../../env/host.ts';
 import { wantsHugePages } from '../../env/huge-pages.ts';

@@ -1,5 +1,5 @@
 /** Messages that move open connections between workers (src/server/main). */
-import type { ClientStates } from '../../engine/api/client-state.ts';
+import type { ClientStates } from '../../engine/api/session/client-state.ts';
 
 /** The destination that lets the acceptor choose the worker. */
 export const ANY_WORKER = -1;

@@ -5,7 +5,7 @@ import type { PortKind } from '../../config/listeners.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import type { AclLogMemory } from '../../engine/acl/acl-log.ts';
 import type { UsersMemory } from '../../engine/acl/users.ts';
-import type { AcceptorRequest, Asker, CoreRequest } from '../../engine/api/acceptor-requests.ts';
+import type { AcceptorRequest, Asker, CoreRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { PubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
 import type { ScriptStoreMemory } from '../../engine/scripting/script-store.ts';
 import type { ClientRecordsMemory } from '../../engine/stats/client-records.ts';
@@ -18,8 +18,8 @@ import type { ServerSamplesMemory } from '../../engine/stats/server-samples.ts';
 import type { ShardLoadsMemory } from '../../engine/stats/shard-loads.ts';
 import type { SlowLogMemory } from '../../engine/stats/slow-log.ts';
 import type { ReplicationMemory } from '../../storage/backlog/replication-memory.ts';
-import type { SumShare } from '../../storage/files/rdb-input.ts';
-import type { RdbLoaded } from '../../storage/files/rdb-load.ts';
+import type { SumShare } from '../../storage/files/rdb/rdb-input.ts';
+import type { RdbLoaded } from '../../storage/files/rdb/rdb-load.ts';
 import type { FileScanRequest } from '../../storage/files/recovery.ts';
 import type { ScanResult } from '../../storage/files/scan.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
@@ -68,7 +68,7 @@ export interface ThreadStart {
   hotKeys: HotKeysMemory;
   pubsub: PubsubMemory;
   scripts: ScriptStoreMemory;
-  /** See net/tls-store.ts. */
+  /** See net/tls/tls-store.ts. */
   tls: SharedArrayBuffer;
   /** See src/storage/shard/topology.ts. */
   topology: SharedArrayBuffer;
@@ -90,7 +90,7 @@ export interface ThreadStart {
 /** The memory of the rings between workers, as rings[from][to]. It is null from a worker to itself. */
 export type Rings = (SharedArrayBuffer | null)[][];
 
-/** How accepted sockets get to a worker, see net/socket-passage.ts. */
+/** How accepted sockets get to a worker, see net/passage/socket-passage.ts. */
 export type SocketWay = 'transfer' | 'descriptor' | 'relay';
 export interface SocketSource {
   way: SocketWay;
@@ -134,7 +134,7 @@ export type CoreToWorker =
   /** Close all connections, then answer `stopped`. It may come twice. With `now`, discard replies that wait for the disk. */
   | { kind: 'stop'; now: boolean };
 
-/** Messages that bring an accepted socket. Their other fields may travel as JSON (net/socket-passage.ts). */
+/** Messages that bring an accepted socket. Their other fields may travel as JSON (net/passage/socket-passage.ts). */
 export type SocketMessage = Extract<ToWorker, { socket: Socket }>;
 
 /** The messages from a worker to the acceptor. */
@@ -174,7 +174,7 @@ export interface AcceptorLink {
   on(event: 'message', listener: (message: ToWorker) => void): unknown;
 }
 
-/** Worker `part` is one of `of` that load (src/server/persistence/load-shares.ts). */
+/** Worker `part` is one of `of` that load (src/server/persistence/loading/load-shares.ts). */
 export interface LoadShare {
   part: number;
   of: number;

@@ -2,8 +2,8 @@
 
 import { readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Evictor } from '../../engine/dispatch/evictor.ts';
-import type { MemoryBudget } from '../../engine/dispatch/memory-budget.ts';
+import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
+import type { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 

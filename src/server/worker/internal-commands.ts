@@ -1,5 +1,5 @@
 /** Commands that the server gives itself. Journals, replicas, WATCH and key events see them like all others. */
-import { DONE } from '../../engine/api/verdict.ts';
+import { DONE } from '../../engine/api/session/verdict.ts';
 import type { Args } from '../../resp/args.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';

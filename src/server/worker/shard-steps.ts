@@ -1,5 +1,5 @@
 /** Lets asynchronous work of a worker use a shard in short steps. The event loop runs between them. */
-import { latchFor } from '../../../native-free-shm/deferred-cleanup.ts';
+import { latchFor } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';

@@ -9,7 +9,7 @@
  * Invariant 1: commands that are served here take no latch and change no data. The others wait for the end of the script.
  * Invariant 2: input that was read and not served is the first that the event loop serves.
  */
-import type { Scripts } from '../../engine/dispatch/scripts.ts';
+import type { Scripts } from '../../engine/dispatch/atomic/scripts.ts';
 import { RUNS, type ScriptStore } from '../../engine/scripting/script-store.ts';
 import type { Host } from '../../env/host.ts';
 import { Args } from '../../resp/args.ts';

@@ -4,7 +4,7 @@
  *
  * Each worker watches all others by itself, because a single watching thread could be the stuck one.
  */
-import { StallWatch } from '../../../native-free-shm/stall-watch.ts';
+import { StallWatch } from '../../../native-free-shm/sync/stall-watch.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';

@@ -2,20 +2,20 @@
 
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { mayKeepSubscriptions } from '../../engine/api/permission.ts';
-import { type ServerContext, Session } from '../../engine/api/session.ts';
+import { mayKeepSubscriptions } from '../../engine/api/session/permission.ts';
+import { type ServerContext, Session } from '../../engine/api/session/session.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { addressText } from '../../env/addresses.ts';
 import type { Args } from '../../resp/args.ts';
-import { logInByCertificate } from '../net/certificate-user.ts';
+import { logInByCertificate } from '../net/tls/certificate-user.ts';
 import { Connection } from '../net/connection.ts';
 import type { ConnectionThread } from '../net/connection-thread.ts';
 import { type CommandConnection, LocalSocket, type ReplySink, SinkSocket } from '../net/local-socket.ts';
 import { socketFd, socketOf } from '../net/node-internals/handles.ts';
-import { packSession, unpackSession } from '../net/packed-session.ts';
+import { packSession, unpackSession } from '../net/passage/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
-import type { TlsHandshakes } from '../net/tls-handshakes.ts';
+import type { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import type { ClientSocket, Transport } from '../net/transport.ts';
 import type { MovingClient } from '../threads/routing-messages.ts';
 import type { WorkerPart } from './worker-part.ts';

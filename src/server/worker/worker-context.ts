@@ -1,11 +1,11 @@
 /** What commands of a worker's clients see of their thread and of the process. */
 
-import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { AclLog } from '../../engine/acl/acl-log.ts';
 import { healthChecks, infoSections } from '../../engine/api/feature-declarations.ts';
-import { HotKeys } from '../../engine/api/hot-keys.ts';
-import type { ServerContext } from '../../engine/api/session.ts';
-import { SizeLogs } from '../../engine/api/size-logs.ts';
+import { HotKeys } from '../../engine/api/session/hot-keys.ts';
+import type { ServerContext } from '../../engine/api/session/session.ts';
+import { SizeLogs } from '../../engine/api/session/size-logs.ts';
 import { CommandStats } from '../../engine/stats/command-stats.ts';
 import { ErrorStats } from '../../engine/stats/error-stats.ts';
 import type { HealthSource } from '../../engine/stats/health.ts';

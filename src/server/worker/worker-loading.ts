@@ -6,9 +6,9 @@ import { Executor } from '../../engine/dispatch/executor.ts';
 import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
 import type { EngineDeps } from '../../engine/scripting/compiled-engine.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
-import { RecordedScripts } from '../persistence/recorded-scripts.ts';
-import { UnknownTypes } from '../persistence/unknown-types.ts';
-import { WorkerLoader } from '../persistence/worker-replay.ts';
+import { RecordedScripts } from '../persistence/loading/recorded-scripts.ts';
+import { UnknownTypes } from '../persistence/loading/unknown-types.ts';
+import { WorkerLoader } from '../persistence/loading/worker-replay.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 /** Returns the loader. It makes its executors and scripts only when it needs them. */

@@ -1,5 +1,5 @@
 /** Maintenance of a worker's own shards, and of those whose worker is stuck (rule "stuck workers"). */
-import { ActiveDefrag } from '../../engine/dispatch/active-defrag.ts';
+import { ActiveDefrag } from '../../engine/dispatch/memory/active-defrag.ts';
 import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';

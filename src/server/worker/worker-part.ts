@@ -5,7 +5,7 @@ import type { PortKind } from '../../config/listeners.ts';
 import type { SettingValues } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { FeatureDeclarations } from '../../engine/api/feature-declarations.ts';
-import type { Session } from '../../engine/api/session.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { PackedSession } from '../threads/routing-messages.ts';

@@ -1,6 +1,6 @@
 /** A worker's ends of the rings to the other workers. */
-import { RingReader, RingWriter } from '../../../native-free-shm/ring.ts';
-import type { WorkerRings } from '../../engine/dispatch/ring-transport.ts';
+import { RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
+import type { WorkerRings } from '../../engine/dispatch/rings/ring-transport.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { Rings } from '../threads/thread-messages.ts';

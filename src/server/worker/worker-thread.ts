@@ -1,16 +1,16 @@
 /** A worker: its parts, and what its event loop does for them. */
 
 import { forgetLongViews } from '../../../native-free-shm/bytes.ts';
-import { Counters } from '../../../native-free-shm/counters.ts';
-import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
+import { Counters } from '../../../native-free-shm/sync/counters.ts';
+import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
-import { clientLine } from '../../engine/api/client-line.ts';
+import { clientLine } from '../../engine/api/session/client-line.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
-import type { Session } from '../../engine/api/session.ts';
-import { threadUsers } from '../../engine/api/thread-users.ts';
+import type { Session } from '../../engine/api/session/session.ts';
+import { threadUsers } from '../../engine/api/session/thread-users.ts';
 import { createWorker, type Engine, type WorkerDeps } from '../../engine/dispatch/create-worker.ts';
-import type { Evictor } from '../../engine/dispatch/evictor.ts';
+import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
 import { unsavedError } from '../../engine/dispatch/gate.ts';
 import { PushHub } from '../../engine/pubsub/push-hub.ts';
 import { CompiledEngine } from '../../engine/scripting/compiled-engine.ts';
@@ -35,10 +35,10 @@ import { InputBuffers } from '../net/input-buffers.ts';
 import { createTransport } from '../net/io-backend.ts';
 import { LoadMeter } from '../net/load-meter.ts';
 import { Outbox } from '../net/outbox.ts';
-import { receiveSockets } from '../net/socket-arrivals.ts';
+import { receiveSockets } from '../net/passage/socket-arrivals.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
-import { TlsHandshakes } from '../net/tls-handshakes.ts';
-import { TlsStore } from '../net/tls-store.ts';
+import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
+import { TlsStore } from '../net/tls/tls-store.ts';
 import type { Transport, TurnListener } from '../net/transport.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';

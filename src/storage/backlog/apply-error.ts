@@ -3,7 +3,7 @@
  *
  *   Int32 length of the text, 0 without an error │ Float64 offset │ text in ASCII
  */
-import { lockWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 const LENGTH = 0;
 const LOCK = 1;

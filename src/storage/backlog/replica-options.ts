@@ -1,5 +1,5 @@
 /** What a replica tells about itself with REPLCONF, before it asks for the data. */
-import type { PeerDialectName } from '../keyspace/dialects.ts';
+import type { PeerDialectName } from '../keyspace/rdb/dialects.ts';
 export interface ReplicaOptions {
   /** Where it listens. An `ip` of '' means the address of its connection. */
   ip: string;

@@ -2,14 +2,14 @@
  * Shared memory of replication: the stream of changes for replicas, the ids of its history, and the replicas themselves.
  *
  *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ table of the chain
- *   pool       the blocks of the chain (native-free-shm/block-chain.ts)
+ *   pool       the blocks of the chain (native-free-shm/memory/block-chain.ts)
  *
  * A position is a *replication offset*: the number of bytes in the stream before it.
  *
  * Invariant 1: everything but the replicas is read and changed under the lock. It is taken after all latches, and held only to copy bytes.
  */
-import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/block-chain.ts';
-import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
+import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/memory/block-chain.ts';
+import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { APPLY_ERROR_BYTES } from './apply-error.ts';
 import { LINK_NEWS_BYTES } from './link-news.ts';

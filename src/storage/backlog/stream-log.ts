@@ -10,10 +10,10 @@
  * Invariant 2: the bytes of an operation are complete when the head passes them.
  */
 
-import { ChainAppender, ChainReader, resetChain } from '../../../native-free-shm/block-chain.ts';
-import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/word-lock.ts';
+import { ChainAppender, ChainReader, resetChain } from '../../../native-free-shm/memory/block-chain.ts';
+import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { frameOf } from '../../resp/request-frame.ts';
-import { DIALECTS, type Dialect, PEER_DIALECT_NAMES, type PeerDialectName } from '../keyspace/dialects.ts';
+import { DIALECTS, type Dialect, PEER_DIALECT_NAMES, type PeerDialectName } from '../keyspace/rdb/dialects.ts';
 import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
 import { OwedBytes } from './owed-bytes.ts';

@@ -1,5 +1,5 @@
 /** The position of a data set in a replication history, as files keep it. */
-import { dialectOfVersion, isPeerDialectName, type PeerDialectName } from '../keyspace/dialects.ts';
+import { dialectOfVersion, isPeerDialectName, type PeerDialectName } from '../keyspace/rdb/dialects.ts';
 
 export const DIALECT_FIELD = 'repl-stream-dialect';
 

@@ -10,8 +10,8 @@ import { parseManifest } from './aof-manifest.ts';
 import { ADVICE_FOR_DIRECTORIES, DamageError } from './damage.ts';
 import { parseTopManifest, shardDirectoryName, TOP_MANIFEST } from './data-set.ts';
 import { readFileLine } from './journal-file.ts';
-import { isRdbFile } from './rdb-file-reader.ts';
-import { surveyRdb, type ValueValidator } from './rdb-survey.ts';
+import { isRdbFile } from './rdb/rdb-file-reader.ts';
+import { surveyRdb, type ValueValidator } from './rdb/rdb-survey.ts';
 import { type RecordValidator, sizeOf, surveyRecords } from './record-survey.ts';
 import { scanShard } from './scan.ts';
 

@@ -1,11 +1,11 @@
 /** Writes a snapshot as one RESTORE command per key. Under the latch it only notes where entries begin; `flushIfLarge` does the work. */
 
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import { OWN_DIALECT } from '../keyspace/dialects.ts';
-import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb-types.ts';
-import { RdbReader } from '../types/rdb-reader.ts';
-import { RdbWriter } from '../types/rdb-writer.ts';
-import type { RdbSink } from './rdb-output.ts';
+import { OWN_DIALECT } from '../keyspace/rdb/dialects.ts';
+import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb/rdb-types.ts';
+import { RdbReader } from '../types/encodings/rdb-reader.ts';
+import { RdbWriter } from '../types/encodings/rdb-writer.ts';
+import type { RdbSink } from './rdb/rdb-output.ts';
 import type { SnapshotOutput } from './snapshot-writer.ts';
 
 const PIECE_BYTES = 64 * 1024;

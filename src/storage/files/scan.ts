@@ -18,8 +18,8 @@ import { type BatchHeader, HEADER_WORD, headerCrc, MAX_HEADER_BYTES, parseHeader
 import { MAX_FILE_LINE_BYTES, parseFileLine, parseMarks } from './aof-lines.ts';
 import { ByteWindow } from './byte-window.ts';
 import { DamageError } from './damage.ts';
-import { checkRdbFile } from './rdb-check.ts';
-import { isRdbFile } from './rdb-file-reader.ts';
+import { checkRdbFile } from './rdb/rdb-check.ts';
+import { isRdbFile } from './rdb/rdb-file-reader.ts';
 
 const MARK_BYTES = 64 * 1024;
 const SECTOR_BYTES = 512;

@@ -6,15 +6,15 @@
  * Invariant 2: entries that the walk returns, and all handles in them, belong to the snapshot and stay valid between slices.
  */
 
-import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
-import { SnapshotView } from '../../../native-free-shm/copy-on-write-store.ts';
-import type { Latch } from '../../../native-free-shm/latch.ts';
-import { TableWalk } from '../../../native-free-shm/table-walk.ts';
+import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { SnapshotView } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import type { Latch } from '../../../native-free-shm/sync/latch.ts';
+import { TableWalk } from '../../../native-free-shm/tables/table-walk.ts';
 import { CLOCK_MASK, NO_EXPIRY } from '../keyspace/entry.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
-import { RDB_OPCODE } from '../keyspace/rdb-types.ts';
-import { RdbValueWriter } from '../keyspace/rdb-value-writer.ts';
-import type { RdbOutput } from './rdb-output.ts';
+import { RDB_OPCODE } from '../keyspace/rdb/rdb-types.ts';
+import { RdbValueWriter } from '../keyspace/rdb/rdb-value-writer.ts';
+import type { RdbOutput } from './rdb/rdb-output.ts';
 
 const SLICE_MS = 0.05;
 const SPIN_MICROS = 20;

@@ -4,7 +4,7 @@
  *
  * Invariant 1: only offsets and integers are kept here. The bytes of keys and values must stay in the buffer until `put`.
  */
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { writeInteger } from '../../resp/numbers.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { Prefetcher } from '../keyspace/prefetcher.ts';

@@ -6,7 +6,7 @@
  *              stores positions first and reads the waiting threads afterwards. So one of the two sees the other (rule "register, then
  *              check again").
  */
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { closeQuietly, errnoOf, errnoText, type Files, isNoSpace } from '../../env/files.ts';
 import type { Journal } from './journal.ts';
 import {

@@ -13,8 +13,8 @@
  *              taken.
  */
 import { crc32 } from 'node:zlib';
-import { ChainReader } from '../../../native-free-shm/block-chain.ts';
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { errnoOf, type Files, writeAllParts } from '../../env/files.ts';
 import { headerCrc, MAX_HEADER_BYTES, writeHeaderCrc, writeHeaderFields } from './batch-header.ts';
 import {

@@ -4,7 +4,7 @@
  *
  * Invariant 1: only whole records are published; `endRecords` throws if arguments are missing.
  */
-import { ChainAppender } from '../../../native-free-shm/block-chain.ts';
+import { ChainAppender } from '../../../native-free-shm/memory/block-chain.ts';
 import { writeDecimal } from './decimal.ts';
 
 const CR = 13;

@@ -9,7 +9,7 @@
  * Invariant 1: a lane has one task at a time. The next one is given after the result was read, by the thread that has GLOBAL.round.
  * Invariant 2: `sync` returns when all syncs that it has started are finished, even if one has failed.
  */
-import { Doorbell } from '../../../native-free-shm/doorbell.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { errnoOf, type Files } from '../../env/files.ts';
 import { GLOBAL, type JournalMemory, LANE_WORDS } from './journal-memory.ts';
 

@@ -1,6 +1,6 @@
 /** The types of values that this thread knows. */
 
-import type { RdbReader } from '../types/rdb-reader.ts';
+import type { RdbReader } from '../types/encodings/rdb-reader.ts';
 import type { DataType } from './data-type.ts';
 import { HASH_TYPE } from './data-types/hash-type.ts';
 import { LIST_TYPE } from './data-types/list-type.ts';
@@ -8,8 +8,8 @@ import { SET_TYPE } from './data-types/set-type.ts';
 import { SORTED_SET_TYPE } from './data-types/sorted-set-type.ts';
 import { STREAM_TYPE } from './data-types/stream-type.ts';
 import { TYPE_MASK, TYPE_STRING } from './entry.ts';
-import { RDB_TYPE } from './rdb-types.ts';
-import { refuseRdbType } from './rdb-unknown.ts';
+import { RDB_TYPE } from './rdb/rdb-types.ts';
+import { refuseRdbType } from './rdb/rdb-unknown.ts';
 
 const byId: (DataType | undefined)[] = [];
 const byModuleId = new Map<bigint, DataType>();

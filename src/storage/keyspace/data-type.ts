@@ -3,15 +3,15 @@
  * renamed, copied, dumped, saved, replicated, migrated and read from a snapshot. Strings have no such object: they lie in their entries.
  */
 
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
-import type { BlockView } from '../../../native-free-shm/block-view.ts';
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import type { RdbReader } from '../types/rdb-reader.ts';
-import type { RdbWriter } from '../types/rdb-writer.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import type { RdbReader } from '../types/encodings/rdb-reader.ts';
+import type { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
 import type { ValueKind } from '../types/value-kind.ts';
-import type { Dialect } from './dialects.ts';
+import type { Dialect } from './rdb/dialects.ts';
 import type { Keyspace } from './keyspace.ts';
 
 export interface DataType {

@@ -3,8 +3,8 @@
  *
  * Root word per database: root of its heap, 0 = no entry has had an expiry time yet.
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import { ExpiryHeap } from '../../../native-free-shm/expiry-heap.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { ExpiryHeap } from '../../../native-free-shm/tables/expiry-heap.ts';
 import { NO_KEY } from './key-accounts.ts';
 
 /** Needs the shard's latch, except for `bytes`. Times are unix ms, and entries are handles in the arena. */

@@ -4,7 +4,7 @@
  * The roots, directories and pages of the databases' tables and heaps stay in their place: they are few, and INFO reads them without the latch.
  * Hidden databases and dropped values are left out, because they are soon replaced or freed.
  */
-import { BlockMover } from '../../../native-free-shm/block-mover.ts';
+import { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { dataTypeOf } from './data-type-table.ts';
 import { TYPE_STRING } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';

@@ -3,7 +3,7 @@
  *
  *   [number of tables | root | database | root | database …]        DROPPED_TABLE_WORDS
  */
-import type { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Values } from './values.ts';
 
 /** When there are this many, another table is freed at once. */

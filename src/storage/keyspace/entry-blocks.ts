@@ -6,8 +6,8 @@
  * Registers are valid until the next allocation or release.
  */
 
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import {
   CLOCK_MASK,
@@ -38,7 +38,7 @@ import {
 } from './entry.ts';
 import { sizeClass } from './key-sizes.ts';
 import { type KeyUsage, USAGE } from './key-usage.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;

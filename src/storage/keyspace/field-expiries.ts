@@ -9,8 +9,8 @@
  * Invariant 1: between operations every linked hash of encoding 2 is in the heap of its database, under the earliest expiry time of
  *              its fields, and word 3 of its root is the entry of its key.
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import { HASH_ENCODING, type Hashes } from '../types/hash-value.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { HASH_ENCODING, type Hashes } from '../types/hashes/hash-value.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import {
   ENCODING_MASK,
@@ -22,7 +22,7 @@ import {
   WORD_META,
   WORD_VALUE,
 } from './entry.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const ROOT_HEAP = 1;
 const ROOT_POSITION = 2;

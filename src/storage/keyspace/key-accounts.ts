@@ -1,5 +1,5 @@
 /**
- * Bytes of keys by memory rule, for the keys of one shard. A rule is a key pattern or a database (src/engine/api/memory-rules.ts).
+ * Bytes of keys by memory rule, for the keys of one shard. A rule is a key pattern or a database (src/engine/api/rules/memory-rules.ts).
  *
  *   account 0  tables, expiry heaps and other memory that is no key's
  *           1  keys without a rule
@@ -11,7 +11,7 @@
  * Invariant 1: between operations an account has the bytes that Keyspace.memoryOf returns for its keys, and those of its deleted values that are
  *              not freed yet.
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 
 /** How many rules there can be. */
 export const MAX_RULES = 30;

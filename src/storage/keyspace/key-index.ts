@@ -12,13 +12,13 @@
  * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was taken after its last change.
  * Invariant 2: whatever would break invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must then read all keys again.
  */
-import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/arena.ts';
+import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
-import { HashTable } from '../../../native-free-shm/hash-table.ts';
-import type { PoolMemory } from '../../../native-free-shm/page-pool.ts';
-import { compareBytes } from '../types/score-range.ts';
+import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
+import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
+import { compareBytes } from '../types/sorted-sets/score-range.ts';
 import { MAX_RULES } from './key-accounts.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const TYPES = 0;
 const PREFIXES = 1;

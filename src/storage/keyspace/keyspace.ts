@@ -20,9 +20,9 @@
  * Invariant 2: no method throws after its first change, provided that `reserve` returned true for what it allocates.
  */
 
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
@@ -51,7 +51,7 @@ import { createKeySizes, KeySizes, SIZE_CLASSES, SIZED_TYPES, sizeClass } from '
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
 import { DROPPED_WORDS, Values } from './values.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 
 /** Returns the size of a shard's root words in bytes. */

@@ -17,7 +17,7 @@ import {
   WORD_VALUE,
 } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const NOT_STRING = TYPE_MASK << TYPE_SHIFT;
 /** The number of words in a cache line. */

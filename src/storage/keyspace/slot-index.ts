@@ -10,12 +10,12 @@
  * Invariant 2: a slot without keys has no table.
  */
 
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/block-mover.ts';
-import type { HashTable } from '../../../native-free-shm/hash-table.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const NEXT_DROPPED = SLOTS;
 const FREED_SLOTS = SLOTS + 1;

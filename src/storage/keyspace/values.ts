@@ -6,19 +6,19 @@
  *
  * Invariant 1: the chain is read and changed under the shard's latch.
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import type { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import type { Hashes } from '../types/hash-value.ts';
-import type { Lists } from '../types/list-value.ts';
-import type { Sets } from '../types/set-value.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import type { Hashes } from '../types/hashes/hash-value.ts';
+import type { Lists } from '../types/lists/list-value.ts';
+import type { Sets } from '../types/sets/set-value.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
-import type { SortedSets } from '../types/sorted-set-value.ts';
-import type { Streams } from '../types/stream-value.ts';
+import type { SortedSets } from '../types/sorted-sets/sorted-set-value.ts';
+import type { Streams } from '../types/streams/stream-value.ts';
 import type { ValueKind } from '../types/value-kind.ts';
 import { DATA_TYPES } from './data-type-table.ts';
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } from './entry.ts';
 import { NO_KEY } from './key-accounts.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** Values with more blocks are freed in steps, smaller ones at once. */
 const MAX_BLOCKS_AT_ONCE = 64;

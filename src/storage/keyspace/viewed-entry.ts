@@ -1,5 +1,5 @@
 /** An entry as a view of blocks shows it (layout: entry.ts). The fields are valid while the latch is held. */
-import type { BlockView } from '../../../native-free-shm/block-view.ts';
+import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import {
   CLOCK_MASK,
   ENCODING_MASK,

@@ -6,9 +6,9 @@
  * A version is the era and a counter. The era is random, so versions of other processes, and of data that was replaced, never come back.
  * The journal's change table cannot serve here: its positions stand still without a journal, and repeat after a crash.
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/block-versions.ts';
-import type { CopyOnWriteStore } from '../../../native-free-shm/copy-on-write-store.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/snapshots/block-versions.ts';
+import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The number of counters, a power of two. Keys that share a counter share their version. */

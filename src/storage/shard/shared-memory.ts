@@ -14,14 +14,14 @@
  * This memory describes a shard completely, so any thread can serve any key. Sockets, timers and files are not here.
  */
 
-import { type ArenaMemory, createArenaIn } from '../../../native-free-shm/arena.ts';
-import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../../native-free-shm/copy-on-write-store.ts';
-import { DOORBELL_WORDS } from '../../../native-free-shm/doorbell.ts';
-import { HEARTBEAT_WORDS } from '../../../native-free-shm/heartbeats.ts';
-import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/latch-priority.ts';
-import { createPoolMemory } from '../../../native-free-shm/page-pool.ts';
-import { READER_FLAGS_WORDS } from '../../../native-free-shm/reader-flags.ts';
-import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshot-memory-gauge.ts';
+import { type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
+import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
+import { HEARTBEAT_WORDS } from '../../../native-free-shm/sync/heartbeats.ts';
+import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/sync/latch-priority.ts';
+import { createPoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
+import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
+import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
@@ -78,7 +78,7 @@ export const PROCESS = {
   heartbeats: 16 + LATCH_PRIORITY_WORDS + DOORBELL_WORDS * THREAD_NUMBERS,
   /** One word per thread number: connections that this worker has closed (wraps). */
   finished: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS) * THREAD_NUMBERS,
-  /** Memory that snapshots use, see native-free-shm/snapshot-memory-gauge.ts. */
+  /** Memory that snapshots use, see native-free-shm/snapshots/snapshot-memory-gauge.ts. */
   snapshotMemory: 16 + LATCH_PRIORITY_WORDS + (DOORBELL_WORDS + HEARTBEAT_WORDS + 1) * THREAD_NUMBERS,
   /** The length and text of the durability rules, see rules-text.ts. */
   rulesText: RULES_AT,
@@ -176,7 +176,7 @@ export const NOTIFY = { keyspaceEvents: 8, stream: 64, localWrites: 128 } as con
 
 /** Int32 words of a shard header. */
 export const SHARD = {
-  /** The latch, see native-free-shm/latch.ts: 16 words, a cache line. */
+  /** The latch, see native-free-shm/sync/latch.ts: 16 words, a cache line. */
   latch: 0,
   /** It is 1 if an operation failed after its first change (rule "half a change ends the process"). Its latch stays taken. */
   poisoned: 32,
@@ -236,7 +236,7 @@ export interface SharedMemory {
   owners: SharedArrayBuffer;
   /** Versions of keys (shard-versions.ts). */
   versions: SharedArrayBuffer;
-  /** The flags of threads that read shards without their latches (native-free-shm/reader-flags.ts). */
+  /** The flags of threads that read shards without their latches (native-free-shm/sync/reader-flags.ts). */
   readers: SharedArrayBuffer;
   /** True if each shard has a second index of its keys, by hash slot. */
   hasSlotIndex: boolean;

@@ -1,6 +1,6 @@
 /** The topology table: the nodes, their addresses and their slots. One thread replaces it as a whole, so readers never see half a change. */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
-import { SharedJson } from '../../../native-free-shm/shared-json.ts';
+import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import { NodeListCodec } from '../keyspace/slot-text.ts';
 
 export type SlotRange = [first: number, last: number];

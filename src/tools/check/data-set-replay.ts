@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/record-errors.ts';
 import { readWhole, systemFiles } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
-import { JournalRecords } from '../../server/persistence/journal-records.ts';
+import { JournalRecords } from '../../server/persistence/loading/journal-records.ts';
 import { manifestFileName, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
 import { applyCommitLog, readCommitLog } from '../../storage/files/commit-log-file.ts';
 import { BadRecordError } from '../../storage/files/damage.ts';
@@ -17,7 +17,7 @@ import {
   shardDirectoryName,
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
-import { isRdbFile } from '../../storage/files/rdb-file-reader.ts';
+import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
 import { filesToReplay } from '../../storage/files/recovery.ts';
 import { knowsRedisFiles } from '../../storage/files/redis-files.ts';
 import { type FileRange, replaySteps } from '../../storage/files/replay.ts';

@@ -3,14 +3,14 @@ import { addressLimits } from '../../env/address-space.ts';
 import { systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { COMMANDS } from '../../features/list.ts';
-import { loadableCommand } from '../../server/persistence/redis-records.ts';
+import { loadableCommand } from '../../server/persistence/loading/redis-records.ts';
 import { type CheckedFile, checkFiles, type FileTask } from '../../storage/files/file-check.ts';
-import type { ValueValidator } from '../../storage/files/rdb-survey.ts';
-import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
+import type { ValueValidator } from '../../storage/files/rdb/rdb-survey.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
 import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
-import { DamagedRdbError } from '../../storage/types/rdb-reader.ts';
+import { DamagedRdbError } from '../../storage/types/encodings/rdb-reader.ts';
 
 /** The thread number in the temporary memory that values are read into. */
 const THREAD = 1;

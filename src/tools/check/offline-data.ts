@@ -1,9 +1,9 @@
 /** The shards of a server in the memory of one thread, without clients and journals. `skein check --replay` runs records on them. */
 import { dirname } from 'node:path';
-import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { CommandContext } from '../../engine/api/command-context.ts';
 import { Executor } from '../../engine/dispatch/executor.ts';
-import { MemoryBudget } from '../../engine/dispatch/memory-budget.ts';
+import { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
 import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
 import { createScriptStore, ScriptStore } from '../../engine/scripting/script-store.ts';
@@ -17,11 +17,11 @@ import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
-import { RdbFileWriter } from '../../storage/files/rdb-file-writer.ts';
-import { rdbLoadSteps } from '../../storage/files/rdb-load.ts';
-import { RdbOutput } from '../../storage/files/rdb-output.ts';
+import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
+import { rdbLoadSteps } from '../../storage/files/rdb/rdb-load.ts';
+import { RdbOutput } from '../../storage/files/rdb/rdb-output.ts';
 import { SnapshotWriter } from '../../storage/files/snapshot-writer.ts';
-import { OWN_DIALECT } from '../../storage/keyspace/dialects.ts';
+import { OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';

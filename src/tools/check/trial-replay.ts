@@ -3,7 +3,7 @@ import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
-import { FileTooLargeError } from '../../storage/files/rdb-load.ts';
+import { FileTooLargeError } from '../../storage/files/rdb/rdb-load.ts';
 import type { OfflineData } from './offline-data.ts';
 
 export interface SkippedRecord {

@@ -3,17 +3,17 @@
  * compression and the order of elements differ.
  */
 import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
-import type { Dialect } from '../../storage/keyspace/dialects.ts';
+import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { NO_EXPIRY, TYPE_HASH, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { isForeignRdbType, skipForeignValue } from '../../storage/keyspace/rdb-foreign-values.ts';
-import { isLossyIn, isPayload, PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb-payload.ts';
-import { isValkeyVersion, RDB_TYPE, rdbTypeOf } from '../../storage/keyspace/rdb-types.ts';
-import { RdbValueReader, READ } from '../../storage/keyspace/rdb-value-reader.ts';
+import { isForeignRdbType, skipForeignValue } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
+import { isLossyIn, isPayload, PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { isValkeyVersion, RDB_TYPE, rdbTypeOf } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../../storage/keyspace/value-digest.ts';
-import { RdbReader } from '../../storage/types/rdb-reader.ts';
-import { StreamId } from '../../storage/types/stream-id.ts';
-import { STREAM_LAST_ID } from '../../storage/types/stream-value.ts';
+import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import { StreamId } from '../../storage/types/streams/stream-id.ts';
+import { STREAM_LAST_ID } from '../../storage/types/streams/stream-value.ts';
 import { OfflineData } from '../check/offline-data.ts';
 
 const KEY = Buffer.from('k');

@@ -1,7 +1,7 @@
 /** A connection to the source or the target. All texts are byte strings. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Reply } from '../../resp/reply-decoder.ts';
-import { DIALECTS, type Dialect, dialectOfInfo } from '../../storage/keyspace/dialects.ts';
+import { DIALECTS, type Dialect, dialectOfInfo } from '../../storage/keyspace/rdb/dialects.ts';
 import { ServerLink } from '../cli/server-link.ts';
 import { type InfoFields, infoFields, inTime } from '../tune/server-questions.ts';
 import { showProgress } from '../tune/tune-screen.ts';

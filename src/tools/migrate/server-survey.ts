@@ -4,7 +4,7 @@ import { MODULES } from '../../engine/stats/modules.ts';
 import { FEATURES } from '../../features/list.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { DATA_TYPES } from '../../storage/keyspace/data-type-table.ts';
-import { moduleName } from '../../storage/keyspace/rdb-unknown.ts';
+import { moduleName } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import type { KeyValues } from './key-values.ts';
 import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';

@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import type { Worker } from 'node:worker_threads';
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
-import { MAX_READERS } from '../../../native-free-shm/reader-flags.ts';
+import { MAX_READERS } from '../../../native-free-shm/sync/reader-flags.ts';
 import { attach } from '../../../src/embedded/attach/attach.ts';
 import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
 import { createServer, type EmbeddedServer, startInThisThread } from '../../../src/embedded/embedded-server.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
-import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
+import { checkMemory } from '../../../native-free-shm/memory/memory-checker.ts';
 import type { Db } from '../../../src/embedded/db/db-api.ts';
 import { type EmbeddedServer, startInThisThread } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';

@@ -3,7 +3,7 @@
  * required arguments and one optional part. At most one argument has a hostile value, and all that can be repeated is.
  */
 import type { Command } from '../../../src/engine/api/command.ts';
-import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
 import { poolOf } from '../fuzz/argument-values.ts';
 import { nestedArrays, TYPES } from './large-values.ts';
 

@@ -18,7 +18,7 @@ const SETTINGS = {
 
 /** On a busy machine, the worker's periodic tasks run before the acceptor has heard of the failure. */
 const SLOW_ACCEPTOR: Plant = {
-  file: 'src/server/persistence/load-requests.ts',
+  file: 'src/server/persistence/loading/load-requests.ts',
   text: 'let commands = 0;',
   replacement: `let commands = 0;
     await new Promise(setImmediate);

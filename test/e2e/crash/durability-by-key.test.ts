@@ -128,7 +128,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
 
   test('a planted fault is detected: a record reads a key that is not journalled', async () => {
     const plant = {
-      file: 'src/engine/api/durability-filter.ts',
+      file: 'src/engine/api/records/durability-filter.ts',
       text: 'if (kept === KEPT.some) this.recordLater(ks, db, args, count);',
       replacement: 'if (kept === KEPT.some) return false;',
     };

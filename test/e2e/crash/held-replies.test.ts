@@ -186,14 +186,14 @@ describeSkein('while syncs are held back', () => {
   test('planted faults are detected: each one releases a reply too early', async () => {
     const server = await start({ workers: 1 }, [
       {
-        file: 'src/engine/dispatch/shown-keys.ts',
+        file: 'src/engine/dispatch/replies/shown-keys.ts',
         text: 'if (hasChanged) changes.addAll(ctx.held[i]);',
         replacement: '',
       },
-      { file: 'src/engine/dispatch/shown-keys.ts', text: 'this.batch.mark(ctx.held[i], HEAD);', replacement: '' },
-      { file: 'src/engine/dispatch/transactions.ts', text: 'if (broken) for (', replacement: 'if (false) for (' },
+      { file: 'src/engine/dispatch/replies/shown-keys.ts', text: 'this.batch.mark(ctx.held[i], HEAD);', replacement: '' },
+      { file: 'src/engine/dispatch/atomic/transactions.ts', text: 'if (broken) for (', replacement: 'if (false) for (' },
       {
-        file: 'src/engine/dispatch/blocked-clients.ts',
+        file: 'src/engine/dispatch/waiting/blocked-clients.ts',
         text: '{ shard } of blocked.requests)',
         replacement: '{ shard } of [])',
       },

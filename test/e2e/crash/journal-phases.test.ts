@@ -115,7 +115,7 @@ const REWRITE_PHASES: readonly Phase[] = [
     'for (let shard = 0; shard < rotated; shard++) switchFile(this.words[shard], made[shard]);',
   ),
   phase('increments are used and synced', REWRITE, 'control.endRotation(errno === 0 ? heads : null);'),
-  phase('half a base is written', 'src/storage/files/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);'),
+  phase('half a base is written', 'src/storage/files/rdb/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);'),
   phase('bases are written, no manifest names them', REWRITE, 'this.finish();'),
   phase(
     'some shards have their new base',

@@ -95,7 +95,7 @@ describeSkein(`power loss with readers (CRASH_SEED=${SEED})`, () => {
 
   test('a planted fault is detected: the change table gets wrong hashes', async () => {
     const plant: Plant = {
-      file: 'src/engine/api/key-changes.ts',
+      file: 'src/engine/api/records/key-changes.ts',
       text: 'changes.setKey(this.hashes[shard]![i]);',
       replacement: 'changes.setKey(i);',
     };

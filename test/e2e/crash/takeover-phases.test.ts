@@ -31,7 +31,7 @@ function at(file: string, text: string, passage = 1): Plant {
 const MOVES = 'for (const name of names) files.rename(';
 const PHASES: [string, Plant][] = [
   ['everything is loaded, nothing written', at(TAKEOVER, 'const cut = await snapshots.cut(() => true, hidden);')],
-  ['half a base is written', at('src/storage/files/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);', 2)],
+  ['half a base is written', at('src/storage/files/rdb/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);', 2)],
   ['bases are written', at(TAKEOVER, 'const bases = directories.map(() => base);')],
   ['some increments are made', at(DATA_SET, 'const increment = createIncrement(order);', 2)],
   ['the data set is complete', at(DATA_SET, 'const aside = moveToFinalPath(location, asideName);')],

@@ -50,7 +50,7 @@ describeSkein(`WAITAOF (seed ${SEED})`, () => {
   test('a planted fault is detected: WAITAOF does not check the synced positions', async () => {
     const lies = [
       {
-        file: 'src/engine/api/journal-positions.ts',
+        file: 'src/engine/api/records/journal-positions.ts',
         text: 'export function areSynced(journals: readonly Journal[], positions: readonly number[]): boolean {',
         replacement:
           'export function areSynced(journals: readonly Journal[], positions: readonly number[]): boolean { if (positions) return true;',

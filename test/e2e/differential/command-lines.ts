@@ -1,7 +1,7 @@
 /** Builds command lines from the command table in which one argument has an extreme value. */
 
 import type { Command } from '../../../src/engine/api/command.ts';
-import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 
 const VALUES = ['-9223372036854775808', '-1', '0', '9007199254740993', '9223372036854775807', '9223372036854775808'];

@@ -4,7 +4,7 @@
  * In that text, table entries are sorted bytewise, and numbers appear as their 8 bytes.
  */
 
-import { JSON_NULL } from '../../../src/lua/library/json-library.ts';
+import { JSON_NULL } from '../../../src/lua/library/json/json-library.ts';
 import { LuaError } from '../../../src/lua/runtime/lua-errors.ts';
 import { all, type LuaFunction, type LuaValue, typeName } from '../../../src/lua/runtime/lua-values.ts';
 import { LuaTable, TableCursor } from '../../../src/lua/runtime/table.ts';

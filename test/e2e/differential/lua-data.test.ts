@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { bitLibrary } from '../../../src/lua/library/bit-library.ts';
-import { jsonLibrary } from '../../../src/lua/library/json-library.ts';
-import { msgpackLibrary } from '../../../src/lua/library/msgpack-library.ts';
+import { jsonLibrary } from '../../../src/lua/library/json/json-library.ts';
+import { msgpackLibrary } from '../../../src/lua/library/msgpack/msgpack-library.ts';
 import { structLibrary } from '../../../src/lua/library/struct-library.ts';
 import type { LuaFunction } from '../../../src/lua/runtime/lua-values.ts';
 import type { LuaTable } from '../../../src/lua/runtime/table.ts';

@@ -3,7 +3,7 @@
  * command table, as the fuzzer's do, so they do not depend on the code that encodes the call.
  */
 import { isCount, isOpenBlock, nameInPair, type Signature } from '../../../src/embedded/db/signature.ts';
-import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
 import { poolOf, valueFrom } from '../fuzz/argument-values.ts';
 import type { Payloads, Words } from '../fuzz/sample-keys.ts';
 import type { SeededChoice } from './seeded-choice.ts';

@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { ServerOptions } from '../../../src/embedded/program-api.ts';
 import { MAX_BYTES, MAX_CALLS, MAX_OWN_CONNECTIONS } from '../../../src/embedded/replica/forwarder.ts';
-import { MAX_ENTRY_BYTES } from '../../../src/storage/files/rdb-pipe-reader.ts';
+import { MAX_ENTRY_BYTES } from '../../../src/storage/files/rdb/rdb-pipe-reader.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { outcomeOf, startProxy, startReplica, startServer, thrownCode } from './replica-setup.ts';
 

@@ -18,7 +18,7 @@ const MAX_STEPS = 3_000_000;
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
 const RUNS = 'src/engine/dispatch/pipeline-batch.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
-const FORWARDS = 'src/engine/dispatch/forwarded-commands.ts';
+const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
 /** Where a unit releases its latches, and where its handler is about to begin. */
 const RELEASE = '    this.latching.release();\n    if (this.large.active)';
 const BEGIN = 'const start = reply.pos;\n    this.runCommand(command, args, reply);';

@@ -29,10 +29,10 @@ test.each<[string, Plant]>([
       replacement: 'this.isLeaving',
     },
   ],
-  ['a transaction moves', { file: 'src/engine/api/session.ts', text: '&& !isInTransaction', replacement: '' }],
+  ['a transaction moves', { file: 'src/engine/api/session/session.ts', text: '&& !isInTransaction', replacement: '' }],
   [
     'the database is forgotten',
-    { file: 'src/server/net/packed-session.ts', text: 'id), fields)', replacement: 'id), fields, { db: 0 })' },
+    { file: 'src/server/net/passage/packed-session.ts', text: 'id), fields)', replacement: 'id), fields, { db: 0 })' },
   ],
 ])('%s: found', async (_, plant) => {
   const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };

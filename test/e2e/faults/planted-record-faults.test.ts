@@ -34,7 +34,7 @@ const FAULTS: [string, Plant[], RegExp][] = [
     'a COPY to another database that is not journalled',
     [
       {
-        file: 'src/engine/api/durability-filter.ts',
+        file: 'src/engine/api/records/durability-filter.ts',
         text: 'if (otherDatabase !== undefined) {',
         replacement: 'if (ctx.rules!.hasDatabases && otherDatabase !== undefined) {',
       },

@@ -8,7 +8,7 @@ import { infoNumber, untilRetired } from '../../support/worker-churn.ts';
 /** While the setting hz is 11, forwarded commands wait, and workers leave new connections untouched. */
 const HELD_BACK: Plant[] = [
   {
-    file: 'src/engine/dispatch/waiting-commands.ts',
+    file: 'src/engine/dispatch/waiting/waiting-commands.ts',
     text: 'large.use(item.privates);',
     replacement: `if (item.session === null && server.settings.number('hz') === 11) return false; large.use(item.privates);`,
   },

@@ -28,7 +28,7 @@ test.each([
     'commands that wait for latches keep the old rights',
     [
       LONG_LATCHES,
-      { file: 'src/engine/dispatch/waiting-commands.ts', text: 'this.refuseUser(item) ??', replacement: '' },
+      { file: 'src/engine/dispatch/waiting/waiting-commands.ts', text: 'this.refuseUser(item) ??', replacement: '' },
     ],
   ],
 ] as [string, Plant[]][])('%s: found', async (_, plants) => {

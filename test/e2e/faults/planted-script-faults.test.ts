@@ -14,7 +14,7 @@ const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 150);
 const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 4);
 const ROUND_MS = 20_000;
 
-const SCRIPTS = 'src/engine/dispatch/scripts.ts';
+const SCRIPTS = 'src/engine/dispatch/atomic/scripts.ts';
 const TAKE_BACK = 'this.logs[shard].undo();\n      ctx.spaces[shard].roots.set(this.oldRoots[shard]);';
 const BEFORE_A_CALL =
   'const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);\n    const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);';
@@ -34,7 +34,7 @@ const RELEASED_BETWEEN_CALLS: Plant[] = [
 const ONE_SHARD_NOT_UNDONE: Plant[] = [
   SLOW,
   {
-    file: 'src/engine/dispatch/batch-undo.ts',
+    file: 'src/engine/dispatch/atomic/batch-undo.ts',
     text: TAKE_BACK,
     replacement: `if (i === 0) { this.logs[shard].keep(); continue; } ${TAKE_BACK}`,
   },
@@ -42,7 +42,7 @@ const ONE_SHARD_NOT_UNDONE: Plant[] = [
 const ONE_BLOCK_NOT_UNDONE: Plant[] = [
   SLOW,
   {
-    file: 'native-free-shm/undo-log.ts',
+    file: 'native-free-shm/snapshots/undo-log.ts',
     text: 'if ((states[note] & OLD) !== 0) this.restore(note);',
     replacement: `{
       const spared = states.findIndex((state) => (state & OLD) !== 0);

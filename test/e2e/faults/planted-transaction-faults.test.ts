@@ -14,7 +14,7 @@ const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 150);
 const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 4);
 const ROUND_MS = 20_000;
 
-const TRANSACTIONS = 'src/engine/dispatch/transactions.ts';
+const TRANSACTIONS = 'src/engine/dispatch/atomic/transactions.ts';
 const INTERESTS = 'src/storage/shard/interest-table.ts';
 
 /** Adds a delay between the commands of a transaction. */

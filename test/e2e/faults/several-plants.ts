@@ -1,7 +1,7 @@
 /** These faults are in the code that EXEC and scripts share. */
 import type { Plant } from '../../support/planted-server.ts';
 
-const SEVERAL = 'src/engine/dispatch/atomic-batch.ts';
+const SEVERAL = 'src/engine/dispatch/atomic/atomic-batch.ts';
 
 /** The last of the latches needed before the first command is not acquired. */
 export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [

@@ -64,13 +64,13 @@ const REWRITTEN = /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_last_bgrewrite_statu
 
 /** A script that needs a further shard always finds its latch busy, so it is undone and starts again. */
 const BUSY_LATCHES: Plant = {
-  file: 'src/engine/dispatch/atomic-batch.ts',
+  file: 'src/engine/dispatch/atomic/atomic-batch.ts',
   text: 'tryLatchMore(shards: Int32Array, count: number): boolean {',
   replacement: 'tryLatchMore(shards: Int32Array, count: number): boolean { if (count > 0) return false;',
 };
 /** Defragmentation moves every block that is in a slab. */
 const SPARSE_SLABS: Plant = {
-  file: 'native-free-shm/arena.ts',
+  file: 'native-free-shm/memory/arena.ts',
   text: 'return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];',
   replacement: 'return true;',
 };

@@ -265,7 +265,7 @@ test('a script that is undone leaves no trace in the index', async () => {
   // A script that needs a further shard finds its latch busy, so it is undone and starts again.
   const text = 'tryLatchMore(shards: Int32Array, count: number): boolean {';
   const build = planted([
-    { file: 'src/engine/dispatch/atomic-batch.ts', text, replacement: `${text} if (count > 0) return false;` },
+    { file: 'src/engine/dispatch/atomic/atomic-batch.ts', text, replacement: `${text} if (count > 0) return false;` },
   ]);
   const client = await (await servers.start({ ...build, skeinOptions: { workers: 1, shards: 8 } })).connect();
   await client.must(...createIndex(false));

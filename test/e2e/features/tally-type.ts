@@ -3,7 +3,7 @@
  *
  *   block (16 bytes):  | count: Float64 | sum: Float64 |
  */
-import type { Arena } from '../../../native-free-shm/arena.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { DataType } from '../../../src/storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
 import { mixInto } from '../../../src/storage/keyspace/value-digest.ts';

@@ -1,10 +1,10 @@
 /** Makes command lines from the argument descriptions of the command table, so a new command is fuzzed without an edit here. */
 
 import type { Command } from '../../../src/engine/api/command.ts';
-import type { CommandDocArgument } from '../../../src/engine/api/spec.ts';
+import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
-import { PAYLOAD_TAIL_BYTES } from '../../../src/storage/keyspace/rdb-payload.ts';
-import { RdbWriter } from '../../../src/storage/types/rdb-writer.ts';
+import { PAYLOAD_TAIL_BYTES } from '../../../src/storage/keyspace/rdb/rdb-payload.ts';
+import { RdbWriter } from '../../../src/storage/types/encodings/rdb-writer.ts';
 import type { SeededChoice } from '../differential/seeded-choice.ts';
 import { poolOf, valueFrom } from './argument-values.ts';
 import { ODD_KEYS, type Payloads, PREFIXES, samplesOf, TAGS, TYPES, typeOfGroup, type Words } from './sample-keys.ts';

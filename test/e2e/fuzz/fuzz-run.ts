@@ -5,7 +5,7 @@
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DurabilityRules } from '../../../src/engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../../src/engine/api/rules/durability-rules.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import type { ServerProcess } from '../../support/server-process.ts';

@@ -1,10 +1,10 @@
 /** MIGRATE reads a large value in steps, and RESTORE builds it in steps. */
 import { expect, test } from 'vitest';
-import { LiveView } from '../../../native-free-shm/block-view.ts';
+import { LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import { findKey } from '../../../src/features/migrate/key-dump.ts';
-import { RDB_VERSION } from '../../../src/storage/keyspace/rdb-types.ts';
-import { RdbValueWriter } from '../../../src/storage/keyspace/rdb-value-writer.ts';
-import { RdbWriter } from '../../../src/storage/types/rdb-writer.ts';
+import { RDB_VERSION } from '../../../src/storage/keyspace/rdb/rdb-types.ts';
+import { RdbValueWriter } from '../../../src/storage/keyspace/rdb/rdb-value-writer.ts';
+import { RdbWriter } from '../../../src/storage/types/encodings/rdb-writer.ts';
 import { WorkerRig } from '../../unit/engine/dispatch/worker-rig.ts';
 import { fill, KINDS } from './large-keys.ts';
 

@@ -16,7 +16,7 @@ import {
   type SnapshotNotice,
   sendSnapshot,
 } from '../../../src/features/raft/peers/snapshot-transfer.ts';
-import { PLAIN_TRANSPORT } from '../../../src/server/net/peer-transport.ts';
+import { PLAIN_TRANSPORT } from '../../../src/server/net/outgoing/peer-transport.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const GROUP = { id: 'group', secret: 'secret', electionMs: 20_000 };

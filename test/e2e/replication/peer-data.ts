@@ -1,6 +1,6 @@
 /** The peers of the compatibility matrix, random commands that both they and Skein have, and their data in a form that can be compared. */
 import fc from 'fast-check';
-import type { PeerDialectName } from '../../../src/storage/keyspace/dialects.ts';
+import type { PeerDialectName } from '../../../src/storage/keyspace/rdb/dialects.ts';
 import type { Reply } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { isInstalled, referenceServer, type ServerCommand, STOCK } from '../../support/server-command.ts';

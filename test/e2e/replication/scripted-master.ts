@@ -2,7 +2,7 @@
 import net from 'node:net';
 import { Args } from '../../../src/resp/args.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
-import { RdbOutput } from '../../../src/storage/files/rdb-output.ts';
+import { RdbOutput } from '../../../src/storage/files/rdb/rdb-output.ts';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 

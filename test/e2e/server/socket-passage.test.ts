@@ -1,4 +1,4 @@
-/** Tests each way of passing sockets to workers (src/server/net/socket-passage.ts). Older Node.js and Windows need the fallbacks. */
+/** Tests each way of passing sockets to workers (src/server/net/passage/socket-passage.ts). Older Node.js and Windows need the fallbacks. */
 import { once } from 'node:events';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';

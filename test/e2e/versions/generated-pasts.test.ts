@@ -6,7 +6,7 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { FLAG } from '../../../src/engine/api/spec.ts';
+import { FLAG } from '../../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { seedOf } from '../../support/property-seed.ts';

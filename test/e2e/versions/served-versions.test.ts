@@ -192,7 +192,7 @@ const FAULTS: [string, Plant, (server: ServerProcess) => Promise<string | null>]
   [
     'an ended reader frees what an older one needs',
     {
-      file: 'native-free-shm/block-versions.ts',
+      file: 'native-free-shm/snapshots/block-versions.ts',
       text: 'this.give(version, heir);',
       replacement: 'this.free(version);',
     },

@@ -1,6 +1,6 @@
 /** Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves it. */
 
-import { setHistoryRules } from '../../../src/engine/api/history-rules.ts';
+import { setHistoryRules } from '../../../src/engine/api/rules/history-rules.ts';
 import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../../unit/engine/dispatch/worker-rig.ts';

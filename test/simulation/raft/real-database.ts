@@ -1,7 +1,7 @@
 /** The product's commands, sessions, gate, keyspace, journals and outbox, as one worker without sockets. */
 import { giveBackPages } from '../../../native-free-shm/shared-bytes.ts';
-import type { Session } from '../../../src/engine/api/session.ts';
-import { ANSWERED } from '../../../src/engine/api/verdict.ts';
+import type { Session } from '../../../src/engine/api/session/session.ts';
+import { ANSWERED } from '../../../src/engine/api/session/verdict.ts';
 import { QuorumWaits } from '../../../src/features/raft/data/quorum-waits.ts';
 import { raftClient } from '../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE, STATUS } from '../../../src/features/raft/raft-memory.ts';

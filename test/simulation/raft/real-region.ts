@@ -9,8 +9,8 @@ import { MODE, type RegionWords, STATUS, TICKET } from '../../../src/features/ra
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';
 import type { Outbox } from '../../../src/server/net/outbox.ts';
-import { rdbLoadSteps } from '../../../src/storage/files/rdb-load.ts';
-import { RdbOutput } from '../../../src/storage/files/rdb-output.ts';
+import { rdbLoadSteps } from '../../../src/storage/files/rdb/rdb-load.ts';
+import { RdbOutput } from '../../../src/storage/files/rdb/rdb-output.ts';
 import { SnapshotWriter } from '../../../src/storage/files/snapshot-writer.ts';
 import type { ShardRange } from '../../../src/storage/shard/shard-range.ts';
 import type { DataRig } from '../../unit/features/raft/data-rig.ts';

@@ -4,7 +4,7 @@
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { PROCESS } from '../../../src/storage/shard/shared-memory.ts';
-import { Crc64 } from '../../../src/storage/types/crc64.ts';
+import { Crc64 } from '../../../src/storage/types/encodings/crc64.ts';
 import { InProcess } from './in-process.ts';
 
 const many = (count: number, make: (i: number) => (string | number)[]): (string | number)[] =>

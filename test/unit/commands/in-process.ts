@@ -3,10 +3,10 @@
  * returned as bytes. `effects()` returns what the commands journalled.
  */
 
-import { Counters } from '../../../native-free-shm/counters.ts';
-import { DeferredCleanup } from '../../../native-free-shm/deferred-cleanup.ts';
-import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
-import { SharedJson } from '../../../native-free-shm/shared-json.ts';
+import { Counters } from '../../../native-free-shm/sync/counters.ts';
+import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import { readSizeLimits } from '../../../src/commands/server/size-limits-setting.ts';
 import { loadSettings } from '../../../src/config/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../../src/config/settings-store.ts';
@@ -14,18 +14,18 @@ import { REDIS_VERSION } from '../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../src/engine/acl/users.ts';
 import { healthChecks, infoSections } from '../../../src/engine/api/feature-declarations.ts';
-import { HotKeys } from '../../../src/engine/api/hot-keys.ts';
-import type { ServerControl } from '../../../src/engine/api/server-control.ts';
-import { type ServerContext, Session } from '../../../src/engine/api/session.ts';
-import { SizeLogs } from '../../../src/engine/api/size-logs.ts';
-import { threadUsers } from '../../../src/engine/api/thread-users.ts';
-import type { BlockedClients } from '../../../src/engine/dispatch/blocked-clients.ts';
+import { HotKeys } from '../../../src/engine/api/session/hot-keys.ts';
+import type { ServerControl } from '../../../src/engine/api/session/server-control.ts';
+import { type ServerContext, Session } from '../../../src/engine/api/session/session.ts';
+import { SizeLogs } from '../../../src/engine/api/session/size-logs.ts';
+import { threadUsers } from '../../../src/engine/api/session/thread-users.ts';
+import type { BlockedClients } from '../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import type { CommandTiming } from '../../../src/engine/dispatch/command-timing.ts';
 import { createWorker, type WorkerDeps } from '../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../src/engine/dispatch/dispatcher.ts';
-import type { Evictor } from '../../../src/engine/dispatch/evictor.ts';
+import type { Evictor } from '../../../src/engine/dispatch/memory/evictor.ts';
 import type { Executor } from '../../../src/engine/dispatch/executor.ts';
-import type { Watches } from '../../../src/engine/dispatch/watches.ts';
+import type { Watches } from '../../../src/engine/dispatch/atomic/watches.ts';
 import { createPubsubMemory } from '../../../src/engine/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../src/engine/pubsub/push-hub.ts';
 import { CompiledEngine } from '../../../src/engine/scripting/compiled-engine.ts';

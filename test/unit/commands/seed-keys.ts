@@ -1,5 +1,5 @@
 /** Writes and reads strings directly in the keyspace of an in-process server, bypassing the commands. */
-import { HalfSipHash } from '../../../native-free-shm/half-siphash.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { NO_EXPIRY } from '../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
 import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isSecretArgument } from '../../../src/engine/api/secret-arguments.ts';
+import { isSecretArgument } from '../../../src/engine/api/spec/secret-arguments.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { InProcess } from './in-process.ts';

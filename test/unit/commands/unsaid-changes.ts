@@ -7,7 +7,7 @@ import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandContext } from '../../../src/engine/api/command-context.ts';
 import { COUNTER } from '../../../src/engine/stats/server-counters.ts';
 import type { Args } from '../../../src/resp/args.ts';
-import { payloadOf } from '../../../src/storage/keyspace/rdb-payload.ts';
+import { payloadOf } from '../../../src/storage/keyspace/rdb/rdb-payload.ts';
 
 const MAX_COMMANDS = 200;
 const MAX_BYTES = 20_000;

@@ -14,7 +14,7 @@ import { CLUSTER_PORTS_SETTINGS } from '../../../src/features/cluster/cluster-se
 import { HTTP_SETTINGS } from '../../../src/features/http/http-settings.ts';
 import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
-import { globMatch } from '../../../src/storage/keyspace/glob.ts';
+import { globMatch } from '../../../src/storage/keyspace/patterns/glob.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';

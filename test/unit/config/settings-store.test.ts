@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { type ConfigSetContext, configGet, configSet } from '../../../src/config/settings-config.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import { INDEX, SETTINGS } from '../../../src/config/settings-table.ts';
-import { globMatch } from '../../../src/storage/keyspace/glob.ts';
+import { globMatch } from '../../../src/storage/keyspace/patterns/glob.ts';
 
 function fresh(initial: Record<string, string> = {}): SettingsStore {
   return new SettingsStore(SettingsStore.create(new Map(Object.entries(initial))));

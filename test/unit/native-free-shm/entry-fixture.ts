@@ -1,6 +1,6 @@
 /** Test entries consist of the words that the hash table and the expiry heap use, and a key. */
-import type { Arena } from '../../../native-free-shm/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/arena-layout.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 export const BACK_WORD = 6;
 const HAS_EXPIRY = 1 << 28;

@@ -10,9 +10,9 @@ import {
   CTL_PARTIAL,
   RUN_PAGES_SHIFT,
   SLAB_PAGE_SHIFT,
-} from '../../../native-free-shm/arena-layout.ts';
+} from '../../../native-free-shm/memory/arena-layout.ts';
 import { layoutDocument } from '../../../native-free-shm/layout-doc.ts';
-import { CLASS_COUNT, CLASS_GRANULES, CLASS_OF, MAX_SMALL_BYTES } from '../../../native-free-shm/size-classes.ts';
+import { CLASS_COUNT, CLASS_GRANULES, CLASS_OF, MAX_SMALL_BYTES } from '../../../native-free-shm/memory/size-classes.ts';
 
 const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8');
 

@@ -1,7 +1,7 @@
 /** Random work on an arena of a shared pool. Every block has a pattern, so a page that is handed out twice or returned too early shows. */
-import { Arena, createArenaIn } from '../../../native-free-shm/arena.ts';
-import { checkMemory } from '../../../native-free-shm/memory-checker.ts';
-import type { DiscardPages, PoolMemory } from '../../../native-free-shm/page-pool.ts';
+import { Arena, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
+import { checkMemory } from '../../../native-free-shm/memory/memory-checker.ts';
+import type { DiscardPages, PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 
 const SIZES = [48, 700, 5000, 16_000, 20_000, 65_536, 300_000];
 

@@ -1,5 +1,5 @@
 /**
- * CLIENT SNAPSHOT ON: a reader of the old block versions of every shard (native-free-shm/block-versions.ts).
+ * CLIENT SNAPSHOT ON: a reader of the old block versions of every shard (native-free-shm/snapshots/block-versions.ts).
  *
  *   the key has not changed ──► the handler reads it in its shard
  *   it has changed ──► find its old entry ──► copy the value (value-copy.ts) ──► the handler reads the copy (old-copies.ts)
@@ -7,18 +7,18 @@
  * Invariant 1: old blocks of a shard are read only after `hasEnded` was false under the same hold of its latch.
  */
 
-import { VersionView } from '../../../../native-free-shm/block-versions.ts';
-import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
-import { TableWalk } from '../../../../native-free-shm/table-walk.ts';
+import { VersionView } from '../../../../native-free-shm/snapshots/block-versions.ts';
+import { type CleanupSteps, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { isRangeError } from '../../../env/thrown.ts';
 import { CopyTooLargeError, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
-import { type ReadView, ReadViewError, type ReadViewTable } from '../../api/read-view.ts';
-import type { LocalSlots } from '../../api/placement.ts';
+import { type ReadView, ReadViewError, type ReadViewTable } from '../../api/session/read-view.ts';
+import type { LocalSlots } from '../../api/session/placement.ts';
 import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
-import type { Operation } from '../../api/operation.ts';
+import type { Operation } from '../../api/records/operation.ts';
 
 export const ENDED =
   'SNAPSHOT The snapshot has ended: it needed more than snapshot-memory, or the data was loaded again';

@@ -1,17 +1,17 @@
-/** CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/key-history.ts). It keeps nothing in the shards. */
+/** CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/records/key-history.ts). It keeps nothing in the shards. */
 
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
-import { isPayload, PAYLOAD_TAIL_BYTES, payloadType } from '../../../storage/keyspace/rdb-payload.ts';
-import { RdbValueReader, READ } from '../../../storage/keyspace/rdb-value-reader.ts';
+import { isPayload, PAYLOAD_TAIL_BYTES, payloadType } from '../../../storage/keyspace/rdb/rdb-payload.ts';
+import { RdbValueReader, READ } from '../../../storage/keyspace/rdb/rdb-value-reader.ts';
 import type { LooseValue } from '../../../storage/keyspace/value-copy.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
-import { RdbReader } from '../../../storage/types/rdb-reader.ts';
-import { NO_KEY, type OldValue, valueInHistory } from '../../api/key-history.ts';
-import { type ReadView, ReadViewError } from '../../api/read-view.ts';
+import { RdbReader } from '../../../storage/types/encodings/rdb-reader.ts';
+import { NO_KEY, type OldValue, valueInHistory } from '../../api/records/key-history.ts';
+import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
 import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
-import type { Operation } from '../../api/operation.ts';
+import type { Operation } from '../../api/records/operation.ts';
 
 const NO_RULE = 'NOHISTORY No history-rule matches the key';
 const TOO_EARLY = 'NOHISTORY The history of the key does not reach back to that time';

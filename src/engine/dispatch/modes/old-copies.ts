@@ -4,8 +4,8 @@
  *
  * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its view waits.
  */
-import { Arena, createArenaIn } from '../../../../native-free-shm/arena.ts';
-import { hashOfHandle } from '../../../../native-free-shm/copy-on-write-store.ts';
+import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
+import { hashOfHandle } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
 import { type LooseValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
 

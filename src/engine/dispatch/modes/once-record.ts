@@ -16,8 +16,8 @@ import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { ERR } from '../../api/errors.ts';
-import { mayWriteSomeKey } from '../../api/permission.ts';
-import type { Session } from '../../api/session.ts';
+import { mayWriteSomeKey } from '../../api/session/permission.ts';
+import type { Session } from '../../api/session/session.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 
 const NO_SESSION = 'NOSESSION The session has lapsed or never began. A session begins with number 1';

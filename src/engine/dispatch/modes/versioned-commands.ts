@@ -7,11 +7,11 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
-import { keysWithSpecs } from '../../api/command-keys.ts';
-import type { HistoryEntry } from '../../api/key-history.ts';
-import type { KeyVersions } from '../../api/key-versions.ts';
-import { type ReadView, ReadViewError } from '../../api/read-view.ts';
-import { FLAG, type KeySpec } from '../../api/spec.ts';
+import { keysWithSpecs } from '../../api/spec/command-keys.ts';
+import type { HistoryEntry } from '../../api/records/key-history.ts';
+import type { KeyVersions } from '../../api/records/key-versions.ts';
+import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
+import { FLAG, type KeySpec } from '../../api/spec/spec.ts';
 import type { Executor } from '../executor.ts';
 
 export const ONLY_IN_EXEC = 'SNAPSHOT A connection with a snapshot writes only in MULTI ... EXEC';

@@ -1,8 +1,8 @@
 /** Declares CLUSTER, ASKING, READONLY and READWRITE. They need cluster mode, `cluster-ports` or Raft. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
-import type { Session } from '../../../engine/api/session.ts';
-import type { FlagName } from '../../../engine/api/spec.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import type { FlagName } from '../../../engine/api/spec/spec.ts';
 import {
   block,
   commandFamily,
@@ -15,7 +15,7 @@ import {
   several,
   text,
   token,
-} from '../../../engine/api/spec-parts.ts';
+} from '../../../engine/api/spec/spec-parts.ts';
 import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } from '../../raft/commands/group-admin.ts';
 import { readOnly, readWrite } from '../../raft/commands/read-choice.ts';
 import { MIGRATION_COMMANDS } from '../slot-migration/migration-commands.ts';
@@ -50,7 +50,7 @@ import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './
 import { slotStats } from './slot-stats.ts';
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 
-declare module '../../../engine/api/spec.ts' {
+declare module '../../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
     cluster: true;
   }

@@ -2,7 +2,7 @@
 
 import { mainPort } from '../../../config/listeners.ts';
 import { enumWord } from '../../../config/settings-table.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { hostOf } from '../../../env/addresses.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

@@ -7,7 +7,7 @@ import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import {
   block,
   commandFamily,
@@ -18,7 +18,7 @@ import {
   several,
   text,
   token,
-} from '../../../engine/api/spec-parts.ts';
+} from '../../../engine/api/spec/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../../storage/keyspace/key-events.ts';

@@ -1,6 +1,6 @@
 /** Runs ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they set. */
 
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { ASKING, clusterClient } from '../cluster-client.ts';
 

@@ -3,13 +3,13 @@
  * counted when the command runs.
  */
 
-import { type CleanupSteps, latchFor } from '../../../../native-free-shm/deferred-cleanup.ts';
+import { type CleanupSteps, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
-import type { Session } from '../../../engine/api/session.ts';
-import type { BlockedCommand } from '../../../engine/api/waiting.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import { SLOT_METRICS } from '../../../engine/stats/slot-loads.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

@@ -2,7 +2,7 @@
 import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
-import { PLAIN_TRANSPORT, transportOf } from '../../../server/net/peer-transport.ts';
+import { PLAIN_TRANSPORT, transportOf } from '../../../server/net/outgoing/peer-transport.ts';
 import { listenOptions } from '../../raft/node/own-address.ts';
 import type { BusEvent, LinkId } from '../bus/bus-types.ts';
 import { PACKET_TYPES, type Packet } from '../bus/packet.ts';

@@ -1,6 +1,6 @@
 /** The part of cluster mode that runs on the main thread. */
 
-import type { Asker } from '../../../engine/api/acceptor-requests.ts';
+import type { Asker } from '../../../engine/api/session/acceptor-requests.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { oneReply } from '../../../server/main/acceptor-failures.ts';
 import type { MainPart, MainStart } from '../../../server/main/feature.ts';

@@ -1,5 +1,5 @@
 /** Watches the rest of the process for the cluster thread. It reads shared memory and takes no latch. */
-import { StallWatch } from '../../../../native-free-shm/stall-watch.ts';
+import { StallWatch } from '../../../../native-free-shm/sync/stall-watch.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import type { ProcessMemory } from '../../../server/main/process-memory.ts';

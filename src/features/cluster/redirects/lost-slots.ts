@@ -1,7 +1,7 @@
 /** Ends the waiting of blocked clients, and subscriptions to shard channels, when this node no longer serves their slot. */
-import type { ServerContext } from '../../../engine/api/session.ts';
-import type { BlockedCommand } from '../../../engine/api/waiting.ts';
-import type { BlockedClients } from '../../../engine/dispatch/blocked-clients.ts';
+import type { ServerContext } from '../../../engine/api/session/session.ts';
+import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
+import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { readsReplica } from '../cluster-client.ts';
 import { redirection, SLOT_ERROR } from './slot-errors.ts';

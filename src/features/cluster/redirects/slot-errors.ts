@@ -1,5 +1,5 @@
 /** The errors of the slot gate. Cluster clients parse them. */
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { SlotNode } from './slot-table.ts';
 
 export const SLOT_ERROR = {

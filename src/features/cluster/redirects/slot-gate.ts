@@ -3,13 +3,13 @@
  * under the latch"). In an open slot it also depends on which keys are here (rule "open slots are decided under the latch").
  * The verdict BUSY means that the request waits until its slot is released, or its keys have moved.
  */
-import type { Session } from '../../../engine/api/session.ts';
-import { FLAG } from '../../../engine/api/spec.ts';
-import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/verdict.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
+import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
 import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { ClientSnapshot } from '../../../engine/dispatch/modes/client-snapshot.ts';
-import { flagsWithScript } from '../../../engine/dispatch/script-flags.ts';
+import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
 import type { Args } from '../../../resp/args.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { GENERATION_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
@@ -17,7 +17,7 @@ import { ASKING, clusterClient, isAsking, readsReplica } from '../cluster-client
 import { NO_SLOT, namesChannels, RequestKeys, storesReply } from './request-keys.ts';
 import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import { FREE, type SlotView } from './slot-view.ts';
-import type { CommandInfo } from '../../../engine/api/command-info.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const FREE_READS = FREE.reads;
 const FREE_ALL = FREE.all;

@@ -1,7 +1,7 @@
 /** The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError. */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { RespLink, RespLinkError, type Words } from '../../../server/net/resp-link.ts';
+import { RespLink, RespLinkError, type Words } from '../../../server/net/outgoing/resp-link.ts';
 import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';

@@ -1,7 +1,7 @@
 /** The work that worker 0 does for an import: markers, records, and the sync of the journals. */
 
-import { areSynced, endPositions } from '../../../engine/api/journal-positions.ts';
-import { FLAG } from '../../../engine/api/spec.ts';
+import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { markerKey } from '../../../storage/keyspace/own-keys.ts';

@@ -3,14 +3,14 @@
  * this node's own replication stream.
  */
 import type { Command } from '../../../engine/api/command.ts';
-import { BUSY, DONE, type Verdict } from '../../../engine/api/verdict.ts';
-import { beginBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
+import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { nextIteration } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
-import type { PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { MigrationError } from './migration-job.ts';
 

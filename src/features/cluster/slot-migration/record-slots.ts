@@ -1,11 +1,11 @@
 /** Compares the keys of a record with the slots of a migration. */
 
-import { keyPositions } from '../../../engine/api/command-keys.ts';
+import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import type { Args } from '../../../resp/args.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { hasSlot } from '../bus/slot-ranges.ts';
-import type { CommandInfo } from '../../../engine/api/command-info.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const fewKeys = new Int32Array(64);
 

@@ -3,7 +3,7 @@
  * changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the target's keys before the switch.
  */
 
-import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
+import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
@@ -12,7 +12,7 @@ import { isMarkerKey } from '../../../storage/keyspace/own-keys.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { FLUSHED } from './migration-job.ts';
 import { keysInSlots } from './record-slots.ts';
-import type { CommandDirectory } from '../../../engine/api/command-info.ts';
+import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 
 /** The event loop runs after this many bytes of the stream. */
 const TURN_BYTES = 512 * 1024;

@@ -1,5 +1,5 @@
 /** A snapshot of some slots as RESTORE commands. The background thread walks their tables in the index by slot, and writes into a pipe. */
-import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import type { Cut } from '../../../server/persistence/snapshots.ts';

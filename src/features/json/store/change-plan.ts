@@ -4,7 +4,7 @@
  *
  * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
  */
-import { LiveView } from '../../../../native-free-shm/block-view.ts';
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';

@@ -1,5 +1,5 @@
 /** Writes the text of a stored value, with the text of each node in place of its reference. It reads through a view, which may show an earlier moment. */
-import type { BlockView } from '../../../../native-free-shm/block-view.ts';
+import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { closerOf, QUOTE } from '../text/compact-text.ts';
 import type { TextSink } from '../text/text-buffer.ts';
 import {

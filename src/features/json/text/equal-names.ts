@@ -1,6 +1,6 @@
 /** Finds and removes members of an object that have the same name. `starts` has the offsets of its members in compact text. */
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
-import type { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 

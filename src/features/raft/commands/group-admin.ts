@@ -1,5 +1,5 @@
 /** Commands that change or show a Raft group. They work at any member. */
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followersOf, isReachable, leaderOf, leadsAny, membersOf, nodeName, ownId } from '../group-view.ts';

@@ -1,5 +1,5 @@
 /** WAIT and WAITAOF with Raft: the followers count as replicas, beside the ordinary ones. A follower syncs a log entry before it answers. */
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WaitOptions, waitOptions } from '../../replication/wait.ts';

@@ -1,7 +1,7 @@
 /** CLIENT CONSISTENCY, CLIENT TOKEN, READONLY and READWRITE. */
 import { ERR } from '../../../engine/api/errors.ts';
 import { longArgument } from '../../../engine/api/integer-arguments.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followerServes, parseToken, tokenOf } from '../follower-reads.ts';
 import { dataAgeMs, openRegions, ownId } from '../group-view.ts';

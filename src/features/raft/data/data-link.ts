@@ -3,7 +3,7 @@
  * shared memory; worker 0 applies log entries (entry-queue.ts), and the acceptor does the rest (region-tasks.ts).
  */
 
-import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { systemClock } from '../../../env/clock.ts';
 import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';

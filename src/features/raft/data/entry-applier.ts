@@ -4,18 +4,18 @@
  * Invariant 1: a log entry runs under one hold of its latches, so readers see a prefix of the log.
  */
 
-import type { DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
+import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Command } from '../../../engine/api/command.ts';
-import { DONE, type Verdict } from '../../../engine/api/verdict.ts';
+import { DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
+import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { FROM_LOG, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
-import { LONG_PAYLOAD_BYTES, type PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
+import { LONG_PAYLOAD_BYTES, type PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';

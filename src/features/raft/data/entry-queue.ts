@@ -2,7 +2,7 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
-import { BUSY, GATE } from '../../../engine/api/verdict.ts';
+import { BUSY, GATE } from '../../../engine/api/session/verdict.ts';
 import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/record-applier.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';

@@ -4,7 +4,7 @@
  * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its `positions` get a further pair: a negative
  * number for region and TICKET kind in place of the shard, and the ticket in place of the position.
  */
-import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
+import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import type { HeldOutput } from '../../../server/net/outbox.ts';

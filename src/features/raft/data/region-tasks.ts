@@ -11,11 +11,11 @@
 import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
-import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../../engine/api/rules/durability-rules.ts';
 import { systemFiles } from '../../../env/files.ts';
 import { isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { loadRdbFile } from '../../../server/persistence/load-requests.ts';
+import { loadRdbFile } from '../../../server/persistence/loading/load-requests.ts';
 import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { RunningScripts } from '../../../server/threads/running-scripts.ts';

@@ -1,7 +1,7 @@
 /** The Raft port of a node, and the peers of its regions. */
 
 import { listenTcp } from '../../../server/net/listener.ts';
-import { transportOf } from '../../../server/net/peer-transport.ts';
+import { transportOf } from '../../../server/net/outgoing/peer-transport.ts';
 import type { Message, NodeId } from '../core/raft-types.ts';
 import type { FrameSocket } from '../peers/frame-socket.ts';
 import type { Hello } from '../peers/peer-handshake.ts';

@@ -2,8 +2,8 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';
-import { transportOf } from '../../../server/net/peer-transport.ts';
-import { RespLink } from '../../../server/net/resp-link.ts';
+import { transportOf } from '../../../server/net/outgoing/peer-transport.ts';
+import { RespLink } from '../../../server/net/outgoing/resp-link.ts';
 import type { GroupUsers, Members, NodeId } from '../core/raft-types.ts';
 import { Founding, type PeerAnswer, type Question } from '../founding.ts';
 import { PeerPort } from '../peers/peer-port.ts';

@@ -6,7 +6,7 @@ import { SettingsStore } from '../../../config/settings-store.ts';
 import { RUNS, ScriptStore } from '../../../engine/scripting/script-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import { stackOf } from '../../../env/thrown.ts';
-import { TlsSettingsError } from '../../../server/net/tls-material.ts';
+import { TlsSettingsError } from '../../../server/net/tls/tls-material.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { ShardAccess } from '../../../storage/shard/shard-access.ts';

@@ -12,8 +12,8 @@ import { Args } from '../../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { listenTcp, listenUnix, type SocketFile } from '../../../server/net/listener.ts';
 import { acceptCheckedTls } from '../../../server/net/node-internals/tls-accepting.ts';
-import { tlsLibrary } from '../../../server/net/tls-library.ts';
-import { readTlsMaterial } from '../../../server/net/tls-material.ts';
+import { tlsLibrary } from '../../../server/net/tls/tls-library.ts';
+import { readTlsMaterial } from '../../../server/net/tls/tls-material.ts';
 import type { Founding } from '../founding.ts';
 import { listenOptions } from './own-address.ts';
 

@@ -1,6 +1,6 @@
 /** Opens and accepts the connections between members, up to the end of their handshakes. */
 import type { Socket } from 'node:net';
-import type { Transport } from '../../../server/net/peer-transport.ts';
+import type { Transport } from '../../../server/net/outgoing/peer-transport.ts';
 import type { Member } from '../core/raft-types.ts';
 import { FrameSocket } from './frame-socket.ts';
 import { answerGreeting, type Credentials, greet, type Hello, type Purpose } from './peer-handshake.ts';

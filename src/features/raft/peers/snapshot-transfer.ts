@@ -8,7 +8,7 @@ import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { dataPermissions } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
-import { Crc64 } from '../../../storage/types/crc64.ts';
+import { Crc64 } from '../../../storage/types/encodings/crc64.ts';
 import type { SnapshotOffer } from '../core/raft-types.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 

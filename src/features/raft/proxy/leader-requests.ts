@@ -5,7 +5,7 @@
  * Invariant 2: each request gets exactly one reply, in order. No request is sent again after a later write may have run.
  * Invariant 3: the state of the session does not change while there are requests, because local commands wait for their end.
  */
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';

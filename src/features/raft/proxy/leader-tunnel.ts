@@ -3,8 +3,8 @@
  *
  * Invariant: a tunnel has one link. When that ends, the client is closed, and its next PSYNC decides whether it can continue.
  */
-import type { StreamTunnel } from '../../../engine/api/placement.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';

@@ -9,7 +9,7 @@
  *                                    No reply. They cannot fail, so the next command never runs without them.
  */
 import { createHmac } from 'node:crypto';
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { TrackingOptions } from '../../../engine/pubsub/tracking-clients.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { raftClient } from '../raft-client.ts';

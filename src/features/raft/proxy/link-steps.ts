@@ -2,8 +2,8 @@
 import { timingSafeEqual } from 'node:crypto';
 import { setClientName } from '../../../commands/connection/client-text.ts';
 import { clearTracking, NO_CAPACITY_FOR_PREFIXES } from '../../../commands/connection/client-tracking.ts';
-import { isLocal } from '../../../engine/api/local-client.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import { isLocal } from '../../../engine/api/session/local-client.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { randomHex } from '../../../env/random.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

@@ -1,11 +1,11 @@
 /** A connection to the client port of another member, for one client of this node. */
 
 import type net from 'node:net';
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
-import { dial } from '../../../server/net/dial.ts';
+import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';

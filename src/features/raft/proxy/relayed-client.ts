@@ -1,10 +1,10 @@
 /** What a worker keeps for a client that waits for a leader, or has links to other members. */
 import type { Selector } from '../../../engine/acl/selector.ts';
-import { databaseAfter } from '../../../engine/api/permission.ts';
-import { REPLY_MODE } from '../../../engine/api/reply-mode.ts';
-import type { Session } from '../../../engine/api/session.ts';
-import { FLAG } from '../../../engine/api/spec.ts';
-import { PARKED } from '../../../engine/api/verdict.ts';
+import { databaseAfter } from '../../../engine/api/session/permission.ts';
+import { REPLY_MODE } from '../../../engine/api/session/reply-mode.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
+import { PARKED } from '../../../engine/api/session/verdict.ts';
 import { refuseInExec } from '../../../engine/dispatch/rights.ts';
 import type { Timer } from '../../../env/host.ts';
 import { Args } from '../../../resp/args.ts';
@@ -16,7 +16,7 @@ import { LeaderRequests } from './leader-requests.ts';
 import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
 import { SubscriptionLinks } from './subscription-links.ts';
-import type { CommandInfo } from '../../../engine/api/command-info.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 /** With more bytes of requests under way, the next command waits. */
 const WINDOW_BYTES = 1 << 20;

@@ -1,5 +1,5 @@
 /** The leader filters the invalidations of BCAST tracking by its own users. The rights at the client's node must hold for them, too. */
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 
 const INVALIDATE = '>2\r\n$10\r\ninvalidate\r\n';

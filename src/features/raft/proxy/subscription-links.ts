@@ -3,7 +3,7 @@
  *
  * Invariant: as on a single server, a subscriber that may have missed messages of a leader is closed when that becomes known.
  */
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member, NodeId } from '../core/raft-types.ts';

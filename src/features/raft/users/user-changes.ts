@@ -1,8 +1,8 @@
 /** The users of a group on the acceptor: it turns commands into new lists, one at a time, and closes the connections that committed lists revoke. */
 import { setUserError } from '../../../commands/connection/acl.ts';
 import { DEFAULT_USER, type ListedUser, OPEN_TO_ALL } from '../../../engine/acl/users.ts';
-import type { Asker } from '../../../engine/api/acceptor-requests.ts';
-import type { UserChange } from '../../../engine/api/user-keeper.ts';
+import type { Asker } from '../../../engine/api/session/acceptor-requests.ts';
+import type { UserChange } from '../../../engine/api/session/user-keeper.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { systemFiles } from '../../../env/files.ts';
 import { pause } from '../../../env/pauses.ts';

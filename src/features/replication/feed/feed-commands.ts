@@ -9,7 +9,7 @@ import {
   option,
   sessionCommandFamily,
   text,
-} from '../../../engine/api/spec-parts.ts';
+} from '../../../engine/api/spec/spec-parts.ts';
 import { feedInfo, feedRead } from './feed.ts';
 import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 

@@ -1,9 +1,9 @@
 /** Answers FEED READ for the clients of one thread, and keeps those that wait for changes. */
 
-import type { Session } from '../../../engine/api/session.ts';
-import type { BlockedCommand } from '../../../engine/api/waiting.ts';
-import type { BatchEffects } from '../../../engine/dispatch/batch-effects.ts';
-import type { BlockedClients } from '../../../engine/dispatch/blocked-clients.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
+import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
+import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { refuseByRights } from '../../../engine/dispatch/rights.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

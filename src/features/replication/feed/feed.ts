@@ -3,11 +3,11 @@
 import { msArgument } from '../../../commands/blocking/blocking.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { rangeArgument } from '../../../engine/api/integer-arguments.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import { GlobPattern } from '../../../storage/keyspace/glob-pattern.ts';
+import { GlobPattern } from '../../../storage/keyspace/patterns/glob-pattern.ts';
 import { FeedChanges } from './feed-changes.ts';
 import { FEED_ERROR, type FeedPosition, FeedRead, feedRefusal, positionText } from './feed-read.ts';
 

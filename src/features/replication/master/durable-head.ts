@@ -7,7 +7,7 @@
  * so the caller must check the history after each call.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
-import { areSynced } from '../../../engine/api/journal-positions.ts';
+import { areSynced } from '../../../engine/api/records/journal-positions.ts';
 import type { WorkerDurability } from '../../../server/worker/worker-durability.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';

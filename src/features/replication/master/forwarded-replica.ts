@@ -1,7 +1,7 @@
 /** A replica that has connected to a member without a stream. The leader serves it through a tunnel, and is the one that lists and counts it. */
 
-import type { StreamTunnel } from '../../../engine/api/placement.ts';
-import type { Session } from '../../../engine/api/session.ts';
+import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { ReplicaOptions, SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
 

@@ -5,7 +5,7 @@
  *    ├──► to disk:   the background thread writes a file; more replicas can join ──► workers send it
  *    └──► diskless:  the background thread writes into a pipe, while workers send from it
  */
-import { BroadcastPipe, createPipeMemory } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { BroadcastPipe, createPipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { dumpDialect } from '../../../engine/api/dump-dialect.ts';
 import type { Log } from '../../../engine/stats/log.ts';
@@ -20,7 +20,7 @@ import { type SaveFile, type SavePipe, type SaveResult, STOPPED } from '../../..
 import type { Supervisor } from '../../../server/threads/supervisor.ts';
 import { isForeignReplica } from '../../../storage/backlog/replica-options.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import type { DialectName } from '../../../storage/keyspace/dialects.ts';
+import type { DialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
 import type { SyncStep, WaitingReplica } from '../sync-messages.ts';

@@ -10,14 +10,14 @@
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import type { Peer, Session } from '../../../engine/api/session.ts';
+import type { Peer, Session } from '../../../engine/api/session/session.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Host } from '../../../env/host.ts';
 import { type ConnectionLimits, OUTPUT_CLASS } from '../../../server/net/connection-limits.ts';
 import type { WorkerControl } from '../../../server/worker/worker-control.ts';
 import type { ReplicaOptions, SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import { REPLICA_STATE } from '../../../storage/backlog/replica-table.ts';
-import type { PeerDialectName } from '../../../storage/keyspace/dialects.ts';
+import type { PeerDialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
 import type { SyncStep } from '../sync-messages.ts';
 import { DurableHead, type DurableHeadDeps } from './durable-head.ts';

@@ -1,6 +1,6 @@
 /** The replicas that are connected to this worker. */
 
-import type { Session } from '../../../engine/api/session.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { hostOf } from '../../../env/addresses.ts';
 import type { Files } from '../../../env/files.ts';

@@ -13,7 +13,7 @@ import { underAllLatches } from '../../../server/threads/all-latches.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { ReplicaOptions } from '../../../storage/backlog/replica-options.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import { canRead, isPeerDialectName, type PeerDialectName } from '../../../storage/keyspace/dialects.ts';
+import { canRead, isPeerDialectName, type PeerDialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 
 /** Returns the dialect that the setting repl-dialect names, or null for `auto`. */

@@ -1,12 +1,12 @@
 /** The acceptor has the workers load the master's snapshot into the hidden databases (src/features/replication/replica/sync-load.ts). */
 import { statSync } from 'node:fs';
-import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { BroadcastPipe } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { sumOfLoads } from '../../../server/persistence/load-requests.ts';
-import { loadingWorkers } from '../../../server/persistence/load-shares.ts';
+import { sumOfLoads } from '../../../server/persistence/loading/load-requests.ts';
+import { loadingWorkers } from '../../../server/persistence/loading/load-shares.ts';
 import type { LoadShare } from '../../../server/threads/thread-messages.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
-import { UNSUMMED } from '../../../storage/files/rdb-input.ts';
+import { UNSUMMED } from '../../../storage/files/rdb/rdb-input.ts';
 import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
 import type { SyncLoaded, SyncSource } from '../sync-messages.ts';
 

@@ -1,6 +1,6 @@
 /** Carries the replication history over a restart, so that a master and its replicas go on without a full synchronization. */
 
-import { DurabilityRules } from '../../../engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../../engine/api/rules/durability-rules.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { Command } from '../../../engine/api/command.ts';
-import { DONE } from '../../../engine/api/verdict.ts';
+import { DONE } from '../../../engine/api/session/verdict.ts';
 import { countCall } from '../../../engine/dispatch/call-statistics.ts';
 import type { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';

@@ -1,13 +1,13 @@
 /** The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them. */
 
-import { areSynced } from '../../../engine/api/journal-positions.ts';
-import { Session } from '../../../engine/api/session.ts';
+import { areSynced } from '../../../engine/api/records/journal-positions.ts';
+import { Session } from '../../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { hidesUserData, withoutArguments } from '../../../engine/stats/user-data.ts';
 import { addressText } from '../../../env/addresses.ts';
 import { socketFd } from '../../../server/net/node-internals/handles.ts';
-import { UnknownTypes } from '../../../server/persistence/unknown-types.ts';
+import { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { SyncedOffset } from '../synced-offset.ts';
 import type { ApplyErrors } from './apply-errors.ts';

@@ -12,14 +12,14 @@
 
 import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
-import type { Session } from '../../../engine/api/session.ts';
-import { newTransaction } from '../../../engine/api/transaction.ts';
-import { BUSY, DONE, type Verdict } from '../../../engine/api/verdict.ts';
-import { unwrapRecord } from '../../../engine/api/wrapped-records.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import { newTransaction } from '../../../engine/api/session/transaction.ts';
+import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import { countCall } from '../../../engine/dispatch/call-statistics.ts';
-import type { Evictor } from '../../../engine/dispatch/evictor.ts';
+import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/long-payloads.ts';
+import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { feedMonitors } from '../../../engine/dispatch/monitor-feed.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import {
@@ -28,7 +28,7 @@ import {
   FROM_SERVER,
   RecordApplier,
 } from '../../../engine/dispatch/record-applier.ts';
-import type { Transactions } from '../../../engine/dispatch/transactions.ts';
+import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { Args } from '../../../resp/args.ts';
@@ -36,16 +36,16 @@ import { parseLong } from '../../../resp/numbers.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
-import type { UnknownTypes } from '../../../server/persistence/unknown-types.ts';
+import type { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
 import type { OwingClient } from '../../../storage/backlog/owed-bytes.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import type { PayloadBuild } from '../../../storage/keyspace/payload-build.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { PROCESS_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { MasterBatch } from './master-batch.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
-import { arityError } from '../../../engine/api/unknown-commands.ts';
+import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 
 /**
  * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after `waiting`, call again when this

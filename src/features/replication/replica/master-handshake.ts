@@ -7,7 +7,7 @@ import {
   dialectOfVersion,
   isPeerDialectName,
   type PeerDialectName,
-} from '../../../storage/keyspace/dialects.ts';
+} from '../../../storage/keyspace/rdb/dialects.ts';
 import { LinkError, type Words } from './master-socket.ts';
 
 /**

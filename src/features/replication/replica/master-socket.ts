@@ -3,7 +3,7 @@
 import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
-import { dial } from '../../../server/net/dial.ts';
+import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 

@@ -3,13 +3,13 @@
  * replica must not keep the commands before it: that would be a state which the master never had.
  */
 
-import type { Transaction } from '../../../engine/api/transaction.ts';
-import { BatchUndo } from '../../../engine/dispatch/batch-undo.ts';
-import type { TransactionGuard } from '../../../engine/dispatch/transactions.ts';
+import type { Transaction } from '../../../engine/api/session/transaction.ts';
+import { BatchUndo } from '../../../engine/dispatch/atomic/batch-undo.ts';
+import type { TransactionGuard } from '../../../engine/dispatch/atomic/transactions.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
-import type { CommandInfo } from '../../../engine/api/command-info.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const changesLibraries = (command: CommandInfo): boolean => command.isWrite && command.spec.group === 'scripting';
 

@@ -1,6 +1,6 @@
 /** Where the bytes of the master's snapshot go, by the setting repl-diskless-load: into a file, or straight to the workers. */
 
-import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { mainPort } from '../../../config/listeners.ts';
 import { closeQuietly, OPEN, removeQuietly, systemFiles, writeAllParts } from '../../../env/files.ts';
 import { temporaryName } from '../../../server/persistence/snapshots.ts';

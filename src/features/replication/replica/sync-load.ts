@@ -1,9 +1,9 @@
 /** A worker's part in a full synchronization: loads the keys of its shards from the master's snapshot into the hidden databases. */
 
-import { BroadcastPipe } from '../../../../native-free-shm/broadcast-pipe.ts';
+import { BroadcastPipe } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { isSystemError } from '../../../env/thrown.ts';
 import { DamageError, UnknownDataError } from '../../../storage/files/damage.ts';
-import type { SumShare } from '../../../storage/files/rdb-input.ts';
+import type { SumShare } from '../../../storage/files/rdb/rdb-input.ts';
 import {
   FileTooLargeError,
   type LoadSteps,
@@ -12,13 +12,13 @@ import {
   type RdbLoadDeps,
   rdbLoadSteps,
   WAITS,
-} from '../../../storage/files/rdb-load.ts';
+} from '../../../storage/files/rdb/rdb-load.ts';
 import {
   EntryTooLargeError,
   MAX_ENTRY_BYTES,
   PipeCutError,
   RdbPipeReader,
-} from '../../../storage/files/rdb-pipe-reader.ts';
+} from '../../../storage/files/rdb/rdb-pipe-reader.ts';
 import type { SyncFailure, SyncLoaded, SyncSource } from '../sync-messages.ts';
 
 const FREED_PER_STEP = 256;

@@ -1,6 +1,6 @@
 /** The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts. */
 import { isUtf8 } from 'node:buffer';
-import { distanceMeters } from '../../../storage/types/geo-hash.ts';
+import { distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
 import { asNumber, asText, ENTRY_BYTES, isList, type Value } from './row-values.ts';
 import { dayOfYear, formatTime, ISO_FORMAT, parseTime } from './time-texts.ts';

@@ -1,6 +1,6 @@
 /** Words and doubles in the blocks of an index's arena. Nothing captures that arena, so changes need no announcement. */
-import type { Arena } from '../../../../native-free-shm/arena.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 
 /** Accessors by block handle and index. None checks the bounds of a block, and `resized` does not reserve memory. */

@@ -1,6 +1,6 @@
 /** What an index keeps of one document, read from its key. */
 import { createHash } from 'node:crypto';
-import { isValidPoint } from '../../../storage/types/geo-hash.ts';
+import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { numberOf } from '../words.ts';
 import { BadValue, type KeyReader } from './key-reader.ts';

@@ -7,8 +7,8 @@
  * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and may be repeated.
  *              Without memory it removes the document and marks the part as incomplete.
  */
-import { HashTable } from '../../../../native-free-shm/hash-table.ts';
-import { OrderedTree } from '../../../../native-free-shm/ordered-tree.ts';
+import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
+import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { type Budget, BudgetError } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';

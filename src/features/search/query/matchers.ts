@@ -4,7 +4,7 @@
  */
 
 import type { Budget } from '../../../engine/api/budget.ts';
-import { degreesOf, distanceMeters } from '../../../storage/types/geo-hash.ts';
+import { degreesOf, distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { distance, readVector } from '../../vectors/distances.ts';
 import type { Field } from '../definitions/schema.ts';
 import { TEXT_SPACE } from '../index/contents.ts';

@@ -4,7 +4,7 @@
  *
  * A stop word has no node, so methods return null for what has only stop words.
  */
-import { isValidPoint } from '../../../storage/types/geo-hash.ts';
+import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import { type Field, type FieldType, type IndexDefinition, lowerCase } from '../definitions/schema.ts';
 import { MISSING_SPACE, TEXT_SPACE, tagSpace } from '../index/contents.ts';

@@ -1,7 +1,7 @@
 /** TLS on a socket that is accepted already. Only `tls.Server` has a public way to its errors and its verdict. */
 import type { Socket } from 'node:net';
 import type { SecureContext, TLSSocket, TLSSocketOptions } from 'node:tls';
-import { tlsLibrary } from '../tls-library.ts';
+import { tlsLibrary } from '../tls/tls-library.ts';
 import { missingPart } from './fallbacks.ts';
 
 /** Begins the server's side of TLS. The caller must listen for `error`, and ask `certificateError` after `secure`. */

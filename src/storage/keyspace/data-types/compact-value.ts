@@ -1,6 +1,6 @@
 /** The small encoding that hashes and sorted sets share: one compact list, which is a listpack. */
-import type { BlockView } from '../../../../native-free-shm/block-view.ts';
-import type { RdbWriter } from '../../types/rdb-writer.ts';
+import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 
 /** The number of that encoding in both types. */
 export const COMPACT = 0;

@@ -1,12 +1,12 @@
 /** Lists as a DataType. */
 
-import { LIST_ENCODING, Lists } from '../../types/list-value.ts';
+import { LIST_ENCODING, Lists } from '../../types/lists/list-value.ts';
 import type { DataType } from '../data-type.ts';
 import { TYPE_LIST } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
-import { readListNodes, readRdbList } from '../rdb-list-set-reader.ts';
-import { RdbListSetWriter } from '../rdb-list-set-writer.ts';
-import { RDB_TYPE } from '../rdb-types.ts';
+import { readListNodes, readRdbList } from '../rdb/rdb-list-set-reader.ts';
+import { RdbListSetWriter } from '../rdb/rdb-list-set-writer.ts';
+import { RDB_TYPE } from '../rdb/rdb-types.ts';
 import { mixInto } from '../value-digest.ts';
 
 export const LIST_TYPE: DataType = {

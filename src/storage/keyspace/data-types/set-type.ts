@@ -1,12 +1,12 @@
 /** Sets as a DataType. */
 
-import { SET_ENCODING, SetCursor, Sets } from '../../types/set-value.ts';
+import { SET_ENCODING, SetCursor, Sets } from '../../types/sets/set-value.ts';
 import type { CopyBuilder, DataType } from '../data-type.ts';
 import { TYPE_SET } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
-import { readRdbSet, readSetMembers } from '../rdb-list-set-reader.ts';
-import { RdbListSetWriter } from '../rdb-list-set-writer.ts';
-import { RDB_TYPE } from '../rdb-types.ts';
+import { readRdbSet, readSetMembers } from '../rdb/rdb-list-set-reader.ts';
+import { RdbListSetWriter } from '../rdb/rdb-list-set-writer.ts';
+import { RDB_TYPE } from '../rdb/rdb-types.ts';
 import { xorInto } from '../value-digest.ts';
 
 export const SET_TYPE: DataType = {

@@ -1,10 +1,10 @@
 /** Sorted sets as a DataType. */
 
-import type { BlockView } from '../../../../native-free-shm/block-view.ts';
-import { TreeWalk } from '../../../../native-free-shm/tree-walk.ts';
+import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
 import { formatG17 } from '../../../resp/numbers.ts';
-import type { RdbWriter } from '../../types/rdb-writer.ts';
-import { ADD_FLAG, SortedSets } from '../../types/sorted-set-value.ts';
+import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import { ADD_FLAG, SortedSets } from '../../types/sorted-sets/sorted-set-value.ts';
 import type { CopyBuilder, DataType, StructureWriter } from '../data-type.ts';
 import { KEY_BYTES_MASK, TYPE_SORTED_SET } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
@@ -13,8 +13,8 @@ import {
   readSortedSet,
   readSortedSetListpack,
   readSortedSetZiplist,
-} from '../rdb-sorted-set-reader.ts';
-import { RDB_TYPE } from '../rdb-types.ts';
+} from '../rdb/rdb-sorted-set-reader.ts';
+import { RDB_TYPE } from '../rdb/rdb-types.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../value-digest.ts';
 import { COMPACT, writeCompactList } from './compact-value.ts';
 

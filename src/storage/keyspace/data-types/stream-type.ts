@@ -1,17 +1,17 @@
 /** Streams as a DataType. */
-import type { BlockView } from '../../../../native-free-shm/block-view.ts';
-import type { ElementReader } from '../../types/element-reader.ts';
-import type { RdbReader } from '../../types/rdb-reader.ts';
-import type { RdbWriter } from '../../types/rdb-writer.ts';
-import { MAX_ID, ZERO_ID } from '../../types/stream-id.ts';
-import { Streams } from '../../types/stream-value.ts';
+import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import type { ElementReader } from '../../types/encodings/element-reader.ts';
+import type { RdbReader } from '../../types/encodings/rdb-reader.ts';
+import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import { MAX_ID, ZERO_ID } from '../../types/streams/stream-id.ts';
+import { Streams } from '../../types/streams/stream-value.ts';
 import type { DataType, StructureWriter, ValueSink } from '../data-type.ts';
-import type { Dialect } from '../dialects.ts';
+import type { Dialect } from '../rdb/dialects.ts';
 import { TYPE_STREAM } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
-import { readRdbStream } from '../rdb-stream-reader.ts';
-import { RdbStreamWriter } from '../rdb-stream-writer.ts';
-import { RDB_TYPE } from '../rdb-types.ts';
+import { readRdbStream } from '../rdb/rdb-stream-reader.ts';
+import { RdbStreamWriter } from '../rdb/rdb-stream-writer.ts';
+import { RDB_TYPE } from '../rdb/rdb-types.ts';
 import { mixInto } from '../value-digest.ts';
 
 const STREAM_ID_BYTES = 16;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { createRingMemory } from '../../../../native-free-shm/ring.ts';
+import { createRingMemory } from '../../../../native-free-shm/sync/ring.ts';
 import { type Channel, type ChannelListener, Channels } from '../../../../src/embedded/attach/channels.ts';
 
 const bell = { ring() {} };

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NamePattern } from '../../../../src/engine/acl/name-pattern.ts';
-import { globMatch } from '../../../../src/storage/keyspace/glob.ts';
+import { globMatch } from '../../../../src/storage/keyspace/patterns/glob.ts';
 
 test('a pattern matches what globMatch matches', () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'b', '*', '?', '[', ']', '\\', '^'), maxLength: 6 });

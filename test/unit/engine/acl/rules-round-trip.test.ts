@@ -9,7 +9,7 @@ import { fileText } from '../../../../src/config/settings-words.ts';
 import { aclLine, parseAclFile } from '../../../../src/engine/acl/acl-file.ts';
 import { User } from '../../../../src/engine/acl/user.ts';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
-import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { aclCatalog } from '../../../../src/engine/api/session/permission.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { loadUsers, usersAsSetting } from '../../../../src/server/threads/user-settings.ts';
 

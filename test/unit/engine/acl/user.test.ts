@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { User } from '../../../../src/engine/acl/user.ts';
-import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { aclCatalog } from '../../../../src/engine/api/session/permission.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 
 const catalog = aclCatalog(COMMANDS);

@@ -1,7 +1,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { describe, expect, test } from 'vitest';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
-import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { aclCatalog } from '../../../../src/engine/api/session/permission.ts';
 import { collector } from '../../../../src/env/compiler.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { DurabilityRules } from '../../../../src/engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { DURABILITY_RULES, rulesText, setRulesText } from '../../../../src/storage/shard/rules-text.ts';
 import { createSharedMemory, PROCESS, RULES_TEXT_BYTES } from '../../../../src/storage/shard/shared-memory.ts';

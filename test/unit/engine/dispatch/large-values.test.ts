@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';
 
 const LONG = 100_000;

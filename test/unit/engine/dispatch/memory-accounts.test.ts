@@ -1,7 +1,7 @@
 /** Checks that the byte count of each memory rule is exact after every command. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { MemoryRules } from '../../../../src/engine/api/memory-rules.ts';
+import { MemoryRules } from '../../../../src/engine/api/rules/memory-rules.ts';
 import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
 import { InProcess } from '../../commands/in-process.ts';
 

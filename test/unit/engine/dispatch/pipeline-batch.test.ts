@@ -1,8 +1,8 @@
 /** Checks that pipelined commands under one latch behave as if run one by one, and that waiting threads get the latch in between. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Latch } from '../../../../native-free-shm/latch.ts';
-import type { Session } from '../../../../src/engine/api/session.ts';
+import { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import type { Session } from '../../../../src/engine/api/session/session.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import type { Journal } from '../../../../src/storage/journal/journal.ts';

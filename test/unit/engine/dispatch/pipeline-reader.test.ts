@@ -7,7 +7,7 @@ import { Args as OwnArgs } from '../../../../src/resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../../../src/resp/request-reader.ts';
 import { Prefetcher } from '../../../../src/storage/keyspace/prefetcher.ts';
 import { InProcess } from '../../commands/in-process.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/arena-layout.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const wordsOf = (args: Args): string[] => Array.from({ length: args.count }, (_, i) => args.text(i));
 const frame = (words: string[]): string =>

@@ -1,6 +1,6 @@
 /** The time of shards when the system clock is set back (rule "time per shard"). */
 import { describe, expect, test } from 'vitest';
-import { setHistoryRules } from '../../../../src/engine/api/history-rules.ts';
+import { setHistoryRules } from '../../../../src/engine/api/rules/history-rules.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { DELETION_TIMEOUT_MS } from '../../../../src/engine/dispatch/shard-time.ts';
 import { raftClient } from '../../../../src/features/raft/raft-client.ts';

@@ -1,6 +1,6 @@
 /** Tests how MULTI stores queued commands: their bytes in chunks, and the offsets of their arguments. */
 import { expect, test } from 'vitest';
-import { endTransaction, newTransaction, type Transaction } from '../../../../src/engine/api/transaction.ts';
+import { endTransaction, newTransaction, type Transaction } from '../../../../src/engine/api/session/transaction.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';

@@ -1,7 +1,7 @@
 /** Tests EXEC with busy latches, and atomic batches of commands as scripts use them. */
 import { expect, test } from 'vitest';
-import { DONE, NEEDS_LATCHES } from '../../../../src/engine/api/verdict.ts';
-import { AtomicBatch } from '../../../../src/engine/dispatch/atomic-batch.ts';
+import { DONE, NEEDS_LATCHES } from '../../../../src/engine/api/session/verdict.ts';
+import { AtomicBatch } from '../../../../src/engine/dispatch/atomic/atomic-batch.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SHARD, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';

@@ -3,25 +3,25 @@
  * rings to the others. Nothing runs by itself: `poll` replaces wake-ups. Tests can hold latches as an outside thread.
  */
 
-import { Counters } from '../../../../native-free-shm/counters.ts';
-import { DeferredCleanup } from '../../../../native-free-shm/deferred-cleanup.ts';
-import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
-import { createRingMemory, RingReader, RingWriter } from '../../../../native-free-shm/ring.ts';
-import { SharedJson } from '../../../../native-free-shm/shared-json.ts';
+import { Counters } from '../../../../native-free-shm/sync/counters.ts';
+import { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { createRingMemory, RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
+import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { REDIS_VERSION } from '../../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../../src/engine/acl/users.ts';
-import { HotKeys } from '../../../../src/engine/api/hot-keys.ts';
-import { type ServerContext, Session } from '../../../../src/engine/api/session.ts';
-import { SizeLogs } from '../../../../src/engine/api/size-logs.ts';
-import { threadUsers } from '../../../../src/engine/api/thread-users.ts';
-import { ANSWERED } from '../../../../src/engine/api/verdict.ts';
-import type { BlockedClients } from '../../../../src/engine/dispatch/blocked-clients.ts';
+import { HotKeys } from '../../../../src/engine/api/session/hot-keys.ts';
+import { type ServerContext, Session } from '../../../../src/engine/api/session/session.ts';
+import { SizeLogs } from '../../../../src/engine/api/session/size-logs.ts';
+import { threadUsers } from '../../../../src/engine/api/session/thread-users.ts';
+import { ANSWERED } from '../../../../src/engine/api/session/verdict.ts';
+import type { BlockedClients } from '../../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import { createWorker, type WorkerDeps } from '../../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
-import type { Watches } from '../../../../src/engine/dispatch/watches.ts';
+import type { Watches } from '../../../../src/engine/dispatch/atomic/watches.ts';
 import { createPubsubMemory, type PubsubMemory } from '../../../../src/engine/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { COUNTER } from '../../../../src/engine/stats/server-counters.ts';
 import { checkedDigest } from '../../commands/in-process.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../dispatch/worker-rig.ts';

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Counters } from '../../../../native-free-shm/counters.ts';
+import { Counters } from '../../../../native-free-shm/sync/counters.ts';
 import { CommandStats, createCommandStats } from '../../../../src/engine/stats/command-stats.ts';
 import { createErrorStats, ErrorStats } from '../../../../src/engine/stats/error-stats.ts';
 import { humanBytes } from '../../../../src/engine/stats/human-bytes.ts';

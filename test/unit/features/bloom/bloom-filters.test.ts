@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { extentFor, MAX_LAYERS, shapeFor } from '../../../../src/features/bloom/filter-shape.ts';
 import { filtersOf } from '../../../../src/features/bloom/filters.ts';
-import { payloadVersionFor } from '../../../../src/storage/keyspace/rdb-types.ts';
-import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
+import { payloadVersionFor } from '../../../../src/storage/keyspace/rdb/rdb-types.ts';
+import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts';
 import { decodeReply, ReplyError } from '../../../support/reply-reader.ts';
 import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-process.ts';
 

@@ -1,7 +1,7 @@
 /** Random changes agree with a plain model of JavaScript values, whatever the size of the pieces, and all memory comes back. */
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { checkMemory } from '../../../../native-free-shm/memory-checker.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { ChangePlan } from '../../../../src/features/json/store/change-plan.ts';
 import { documentsOf } from '../../../../src/features/json/store/documents.ts';
 import { MemoryNeed } from '../../../../src/features/json/store/memory-need.ts';

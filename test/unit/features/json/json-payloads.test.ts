@@ -1,7 +1,7 @@
 /** Documents in DUMP payloads: the form of Redis Stack, hostile payloads, and the steps in which a long one is read. */
 import { expect, test } from 'vitest';
-import { PayloadBuild } from '../../../../src/storage/keyspace/payload-build.ts';
-import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
+import { PayloadBuild } from '../../../../src/storage/keyspace/rdb/payload-build.ts';
+import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts';
 import { JsonServer } from './json-server.ts';
 
 /** The type of a module's value, the id of ReJSON-RL in version 3, and the mark of a string part. */

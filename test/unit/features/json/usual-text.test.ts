@@ -1,7 +1,7 @@
 /** The shortcut for usual text against the full check. `npm run test:long json` runs many more random texts. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { checkFully } from '../../../../src/features/json/text/check-text.ts';
 import { usualDepth } from '../../../../src/features/json/text/usual-text.ts';
 

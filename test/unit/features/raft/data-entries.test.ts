@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { GATE } from '../../../../src/engine/api/verdict.ts';
+import { GATE } from '../../../../src/engine/api/session/verdict.ts';
 import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/entry-applier.ts';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
 import { BadEntryError, partsOfEntry } from '../../../../src/features/raft/data-entry.ts';

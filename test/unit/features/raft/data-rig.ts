@@ -1,5 +1,5 @@
 /** The data of a Raft node in one thread: real commands, journals, cuts and applied log entries. */
-import { HalfSipHash } from '../../../../native-free-shm/half-siphash.ts';
+import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
-import { aclCatalog } from '../../../../src/engine/api/permission.ts';
+import { aclCatalog } from '../../../../src/engine/api/session/permission.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { GroupUsers } from '../../../../src/features/raft/core/raft-types.ts';
 import { MAX_FORMER, nextRevision } from '../../../../src/features/raft/users/former-users.ts';

@@ -1,4 +1,4 @@
-import { BatchUndo } from '../../../../src/engine/dispatch/batch-undo.ts';
+import { BatchUndo } from '../../../../src/engine/dispatch/atomic/batch-undo.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
 import type { InProcessOptions } from '../../commands/in-process.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Peer } from '../../../../src/engine/api/session.ts';
+import type { Peer } from '../../../../src/engine/api/session/session.ts';
 import { Filter } from '../../../../src/features/vector-sets/filter.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { budgetWith } from '../../../support/budgets.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import loadWabt from 'wabt';
-import { Arena, createArenaMemory } from '../../../../native-free-shm/arena.ts';
+import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import {
   distance,
   MAX_DIMENSIONS,

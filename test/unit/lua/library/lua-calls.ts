@@ -4,9 +4,9 @@ import { type Library, STANDARD_RESULTS } from '../../../../src/lua/compiler/bin
 import { compile } from '../../../../src/lua/compiler/compile.ts';
 import { baseFunctions } from '../../../../src/lua/library/base-library.ts';
 import { bitLibrary } from '../../../../src/lua/library/bit-library.ts';
-import { jsonLibrary } from '../../../../src/lua/library/json-library.ts';
+import { jsonLibrary } from '../../../../src/lua/library/json/json-library.ts';
 import { mathLibrary } from '../../../../src/lua/library/math-library.ts';
-import { msgpackLibrary } from '../../../../src/lua/library/msgpack-library.ts';
+import { msgpackLibrary } from '../../../../src/lua/library/msgpack/msgpack-library.ts';
 import { stringLibrary } from '../../../../src/lua/library/string-library.ts';
 import { structLibrary } from '../../../../src/lua/library/struct-library.ts';
 import { tableLibrary } from '../../../../src/lua/library/table-library.ts';

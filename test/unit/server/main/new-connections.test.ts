@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
-import type { Heartbeats } from '../../../../native-free-shm/heartbeats.ts';
+import type { Heartbeats } from '../../../../native-free-shm/sync/heartbeats.ts';
 import type { PortKind } from '../../../../src/config/listeners.ts';
 import type { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { systemClock } from '../../../../src/env/clock.ts';

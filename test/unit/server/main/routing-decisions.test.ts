@@ -1,7 +1,7 @@
 /** The decisions of `connection-routing slot`, against a model in which connections have steady loads. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ClientTraffic, NO_HOME } from '../../../../src/engine/api/client-traffic.ts';
+import { ClientTraffic, NO_HOME } from '../../../../src/engine/api/session/client-traffic.ts';
 import { planMoves } from '../../../../src/server/main/move-plan.ts';
 import { ServingWorkers } from '../../../../src/server/main/serving-workers.ts';
 

@@ -1,7 +1,7 @@
 /** Logs and snapshots take pages without asking. So in a small pool each of them must stay within its share of the spare pages. */
 import { expect, test } from 'vitest';
-import { Arena, createArenaIn } from '../../../../native-free-shm/arena.ts';
-import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/page-pool.ts';
+import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
+import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/memory/page-pool.ts';
 import type { SettingsMemory } from '../../../../src/config/settings-store.ts';
 import { processHost } from '../../../../src/env/host.ts';
 import { createProcessMemory } from '../../../../src/server/main/process-memory.ts';

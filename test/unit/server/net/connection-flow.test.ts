@@ -1,11 +1,11 @@
 /** Tests a connection between a fake socket and a fake dispatcher. */
 import type { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
-import type { ServerContext } from '../../../../src/engine/api/session.ts';
-import { Session } from '../../../../src/engine/api/session.ts';
-import { ANSWERED, PARKED } from '../../../../src/engine/api/verdict.ts';
-import type { BlockedCommand } from '../../../../src/engine/api/waiting.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/batch-effects.ts';
+import type { ServerContext } from '../../../../src/engine/api/session/session.ts';
+import { Session } from '../../../../src/engine/api/session/session.ts';
+import { ANSWERED, PARKED } from '../../../../src/engine/api/session/verdict.ts';
+import type { BlockedCommand } from '../../../../src/engine/api/session/waiting.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';

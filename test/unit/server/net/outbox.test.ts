@@ -1,7 +1,7 @@
 /** Tests which journals a batch's output waits for, and what the thread does meanwhile. */
 import { describe, expect, test } from 'vitest';
-import { DurabilityRules } from '../../../../src/engine/api/durability-rules.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/batch-effects.ts';
+import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import { OPEN } from '../../../../src/env/files.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { type HeldOutput, Outbox, type OutputSink } from '../../../../src/server/net/outbox.ts';

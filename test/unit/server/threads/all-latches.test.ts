@@ -1,8 +1,8 @@
 /** Tests taking all latches for a server-wide change while another thread competes for them. */
 import { expect, test } from 'vitest';
-import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/doorbell.ts';
-import { LATCH_WORDS, Latch, MAX_THREAD } from '../../../../native-free-shm/latch.ts';
-import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../../native-free-shm/latch-priority.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
+import { LATCH_WORDS, Latch, MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
+import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
 import { type LatchSet, underAllLatches, underAllLatchesSoon } from '../../../../src/server/threads/all-latches.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 

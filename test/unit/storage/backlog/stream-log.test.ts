@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PagePool } from '../../../../native-free-shm/page-pool.ts';
+import { PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import { DurableHead, type DurableHeadDeps } from '../../../../src/features/replication/master/durable-head.ts';
 import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';

@@ -6,13 +6,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { DamageError, UnknownDataError } from '../../../../src/storage/files/damage.ts';
-import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb-types.ts';
-import { Crc64 } from '../../../../src/storage/types/crc64.ts';
-import { RdbWriter } from '../../../../src/storage/types/rdb-writer.ts';
+import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb/rdb-types.ts';
+import { Crc64 } from '../../../../src/storage/types/encodings/crc64.ts';
+import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts';
 import { listpackOf, ziplistOf } from '../../../compat/old-forms.ts';
 import { outsideData } from '../../../support/outside-data.ts';
 import { InProcess } from '../../commands/in-process.ts';
-import { load, survey } from './rdb-in-process.ts';
+import { load, survey } from './rdb/rdb-in-process.ts';
 
 const LATER_MS = 4_000_000_000_123;
 

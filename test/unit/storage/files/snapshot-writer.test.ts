@@ -1,9 +1,9 @@
 /** A snapshot goes to any sink, and shows the data as it was at the cut. */
 import { expect, test } from 'vitest';
-import { RdbOutput, type RdbSink } from '../../../../src/storage/files/rdb-output.ts';
+import { RdbOutput, type RdbSink } from '../../../../src/storage/files/rdb/rdb-output.ts';
 import { SnapshotWriter } from '../../../../src/storage/files/snapshot-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
-import { filesWith } from './rdb-in-process.ts';
+import { filesWith } from './rdb/rdb-in-process.ts';
 import { load, must, stateOf } from './stored-state.ts';
 
 const SETTINGS = { 'enable-debug-command': 'yes' };

@@ -1,11 +1,11 @@
 /** Captures the observable state of an in-process server's keys, and saves and restores it in each supported way. */
 
-import { DurabilityRules } from '../../../../src/engine/api/durability-rules.ts';
+import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
 import type { Files } from '../../../../src/env/files.ts';
 import { saveInto } from '../../../../src/server/persistence/background-save.ts';
 import { dumpKeyspace, type RecordSink } from '../../../../src/server/persistence/keyspace-dump.ts';
-import { rdbLoadSteps } from '../../../../src/storage/files/rdb-load.ts';
+import { rdbLoadSteps } from '../../../../src/storage/files/rdb/rdb-load.ts';
 import type { SavedUsage } from '../../../../src/storage/files/snapshot-writer.ts';
 import { FIRST_WORKER, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';

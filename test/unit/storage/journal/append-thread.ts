@@ -1,7 +1,7 @@
 /** A thread of journal-threads.test.ts. It appends units under latches, drains after each batch, and waits until they are durable. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Doorbell } from '../../../../native-free-shm/doorbell.ts';
-import { LATCH_WORDS, Latch } from '../../../../native-free-shm/latch.ts';
+import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
+import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';

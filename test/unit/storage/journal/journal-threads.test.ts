@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LATCH_WORDS } from '../../../../native-free-shm/latch.ts';
+import { LATCH_WORDS } from '../../../../native-free-shm/sync/latch.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { createDataSet, type DataSetLocation, readDataSet } from '../../../../src/storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { UndoLog } from '../../../../native-free-shm/undo-log.ts';
+import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { createSlotMap, slotOf } from '../../../../src/storage/keyspace/slot.ts';

@@ -1,17 +1,17 @@
 /** The frame around every view: navigation, server status and the current user. */
 import { useEffect, useState } from 'preact/hooks';
 import { ClientsView } from './clients-view.tsx';
-import { ConsoleView } from './console-view.tsx';
-import { HotSpots } from './hot-spots.tsx';
-import { KeyBrowser } from './key-browser.tsx';
+import { ConsoleView } from './console/console-view.tsx';
+import { HotSpots } from './hot-spots/hot-spots.tsx';
+import { KeyBrowser } from './keys/key-browser.tsx';
 import type { LiveState } from './live-stats.ts';
 import type { Session } from './login-session.ts';
 import { useObserved } from './observable.ts';
-import { Overview } from './overview.tsx';
-import { SearchView } from './search-view.tsx';
+import { Overview } from './overview/overview.tsx';
+import { SearchView } from './search/search-view.tsx';
 import { CommandError, type NotReady } from './server-api.ts';
 import { ThemeChoice } from './theme-choice.tsx';
-import { TopologyView } from './topology-view.tsx';
+import { TopologyView } from './topology/topology-view.tsx';
 import { shortDuration } from './units.ts';
 import { addressOf, type Route, type View, watchRoute } from './view-route.ts';
 

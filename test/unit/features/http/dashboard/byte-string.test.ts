@@ -8,7 +8,7 @@ import {
   shownBytes,
   textOfBytes,
 } from '../../../../../src/features/http/dashboard/page/byte-string.ts';
-import { wordsOf } from '../../../../../src/features/http/dashboard/page/command-line.ts';
+import { wordsOf } from '../../../../../src/features/http/dashboard/page/console/command-line.ts';
 
 const bytes = fc.uint8Array().map((array) => String.fromCharCode(...array));
 

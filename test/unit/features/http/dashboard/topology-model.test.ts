@@ -5,7 +5,7 @@ import {
   raftTopology,
   replicationTopology,
   type TopologyNode,
-} from '../../../../../src/features/http/dashboard/page/topology-model.ts';
+} from '../../../../../src/features/http/dashboard/page/topology/topology-model.ts';
 
 const infoOf = (...lines: string[]) => new InfoFields(lines.join('\r\n'));
 

@@ -1,0 +1,485 @@
+/**
+ * The memory of one shard: blocks of any size, addressed by int32 handles. Its pages come from a pool that it shares with other arenas
+ * (page-pool.ts), and go back there when they are free.
+ *
+ *   control     counters, partial slabs per size class, the runs that are set aside            arena-layout.ts
+ *   slabs       64 KiB of equal blocks, handed out from the front, later from a free list inside the free blocks; their state is in the
+ *               page table words of their first two pages
+ *   runs        whole pages for blocks over 16 KiB
+ *   set aside   free runs that only this arena can use. They back the promise of `reserve`, because other arenas may empty the pool at any
+ *               time. They are used only then, so they cost address space and no memory. A few empty slabs are kept there, too.
+ *
+ * All state is in shared memory; an Arena object only caches one thread's views. Everything runs under the shard's latch, so nothing
+ * is atomic, except access to pinned and private long blocks (pinned-blocks.ts).
+ *
+ * Invariant 1: every page of an arena is in exactly one of: slab, live run, run that is set aside.
+ * Invariant 2: a slab is in its class's partial list exactly if it has a free block; a slab without live blocks is freed.
+ * Invariant 3: `live bytes` is the sum of blockBytes() of all live blocks.
+ * Invariant 4: after reserve(n) returned true, requests for n bytes in total succeed (each counts as at least 16 bytes), as long as
+ *              nothing else is allocated in between. Releases do no harm.
+ * Invariant 5: an operation calls willChange(handle) before it changes a live block that it did not allocate itself.
+ */
+
+import { CONTROL_BYTES, CONTROL_F64_BYTE, CONTROL_WORDS, CTL_ORPHANS, CTL_OWNER, CTL_USED_PAGES, KIND_MASK, KIND_SET_ASIDE, PAGE_BYTES, PAGE_IS_DIRTY, PAGE_PINS, PAGE_WORDS, PAGE2_OWNER, PAGES_PER_SEGMENT, SLAB_PAGES, OFFSET_MASK, PAGE_SHIFT, SEGMENT_SHIFT, CTL_SURE_PAGES, CTL_CAPTURE, CTL_PARTIAL, F64_LIVE, F64_LIVE_BLOCKS, KIND_RUN, KIND_SLAB, RUN_PAGES_SHIFT, SLAB_CLASS_SHIFT, PAGE_NEXT, PAGE_PREV, PAGE_FREE_HEAD, PAGE2_LIVE, PAGE2_BUMP, FREE_MAGIC } from './arena-layout.ts';
+import type { CaptureSink } from '../snapshots/capture.ts';
+import { FreeRuns, pagesInOneRun } from './free-runs.ts';
+import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
+import { PinnedBlocks } from './pinned-blocks.ts';
+import {
+  CLASS_BLOCKS,
+  CLASS_BYTES,
+  CLASS_COUNT,
+  CLASS_GRANULES,
+  CLASS_OF,
+  MAX_SMALL_BYTES,
+  WORST_INFLATION,
+} from './size-classes.ts';
+
+/** What other threads need to attach to an arena; can be sent with postMessage. */
+export interface ArenaMemory {
+  control: SharedArrayBuffer;
+  pool: PoolMemory;
+  /** True if the arena may use the pool's spare pages. */
+  usesSpare: boolean;
+}
+
+/** Thrown if there is no space for an allocation. After reserve() returned true this is a bug in the caller's sum, or in the arena. */
+export class ArenaFullError extends Error {
+  constructor(bytes: number) {
+    super(`arena: no room for a block of ${bytes} bytes`);
+    this.name = 'ArenaFullError';
+  }
+}
+
+const SLAB_GRANULES = 4096;
+const ALL_ORPHANS = Number.POSITIVE_INFINITY;
+/** The number of orphans that one allocation checks. Maintenance checks all. */
+const ORPHANS_PER_ALLOCATION = 8;
+/** Length of one free run that serves any reservation: fixed pages, and pages per byte. See FreeRuns.canServe. */
+const RESERVE_FIXED_PAGES = pagesInOneRun(0) + 1;
+const RESERVE_PAGES_PER_BYTE = WORST_INFLATION / PAGE_BYTES;
+/** Empty slabs that an arena keeps, so that a key which comes and goes does not take the pool's lock each time. */
+const MAX_KEPT_SLABS = 8;
+
+/** Creates an arena with a pool of its own, which has space for `maxBytes`. See createPoolMemory. */
+export function createArenaMemory(maxBytes: number): ArenaMemory {
+  return createArenaIn(createPoolMemory(maxBytes));
+}
+
+/** Creates an empty arena that takes its pages from `pool`. */
+export function createArenaIn(pool: PoolMemory, usesSpare = false): ArenaMemory {
+  const control = new SharedArrayBuffer(CONTROL_BYTES);
+  new Int32Array(control)[CTL_OWNER] = PagePool.of(pool).newOwner();
+  return { control, pool, usesSpare };
+}
+
+/** One thread's access to an arena: allocates and frees its blocks. The caller must hold the shard's latch. */
+export class Arena {
+  /** The views of the segments, indexed by segment number. */
+  readonly u8: Uint8Array[];
+  readonly i32: Int32Array[];
+  readonly f64: Float64Array[];
+  readonly buf: Buffer[];
+  readonly view: DataView[];
+  readonly pool: PagePool;
+  /** Number of changes by this thread: shows whether an operation has changed anything (rule "half a change ends the process"). */
+  mutations = 0;
+  /** Keeps old bytes while a capture is active. Must be set before this thread changes anything during a capture. */
+  captureSink: CaptureSink | null = null;
+  /**
+   * The allocated bytes of each account, or null if nothing is charged. A release counts at once, also if a sink or a pin keeps the block.
+   * A block must be released on the account that it was allocated on.
+   */
+  accounts: Float64Array | null = null;
+  /** The account of the next allocations and releases. */
+  account = 0;
+  private readonly ctl: Int32Array;
+  private readonly counts: Float64Array;
+  private readonly table: Int32Array;
+  private readonly setAside: FreeRuns;
+  private readonly usesSpare: boolean;
+  private readonly pinned: PinnedBlocks;
+
+  constructor(memory: ArenaMemory) {
+    const pool = PagePool.of(memory.pool);
+    this.pool = pool;
+    this.u8 = pool.u8;
+    this.i32 = pool.i32;
+    this.f64 = pool.f64;
+    this.buf = pool.buf;
+    this.view = pool.view;
+    this.ctl = new Int32Array(memory.control, 0, CONTROL_WORDS);
+    this.counts = new Float64Array(memory.control, CONTROL_F64_BYTE);
+    this.table = pool.table;
+    this.setAside = new FreeRuns(this.ctl, this.table, KIND_SET_ASIDE);
+    this.usesSpare = memory.usesSpare;
+    this.pinned = new PinnedBlocks(this.ctl, this.table);
+  }
+
+  /**
+   * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed (rule "nothing fails under a latch").
+   * Each request counts as at least 16 bytes. Returns false, and changes no block, if the pool is almost full. In fragmented memory a
+   * smaller `largestBytes` succeeds for longer.
+   */
+  reserve(bytes: number, largestBytes: number = bytes): boolean {
+    if (this.ctl[CTL_SURE_PAGES] >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE) return true;
+    return this.setAsideFor(bytes, largestBytes) || (this.freeOrphans() && this.setAsideFor(bytes, largestBytes));
+  }
+
+  private setAsideFor(bytes: number, largestBytes: number): boolean {
+    const { setAside } = this;
+    const serves =
+      setAside.canServe(bytes, largestBytes) || this.pool.setAside(setAside, bytes, largestBytes, this.usesSpare);
+    this.ctl[CTL_SURE_PAGES] = setAside.longest;
+    return serves;
+  }
+
+  /** Gives the pool back what a large reservation has set aside. This ends the promise of `reserve`, so call it between operations. */
+  trim(): void {
+    if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES) this.returnFreePages();
+  }
+
+  get holdsPages(): boolean {
+    return this.ctl[CTL_USED_PAGES] + this.setAside.pages > 0;
+  }
+
+  /** Works like `trim`, but keeps no free page. An arena without live blocks can be dropped afterwards. */
+  returnFreePages(): void {
+    this.ctl[CTL_SURE_PAGES] = 0;
+    this.pool.takeBack(this.setAside);
+  }
+
+  /** Returns a block of at least `bytes` bytes with undefined contents. Throws ArenaFullError. */
+  allocate(bytes: number): number {
+    if (bytes > MAX_SMALL_BYTES) return this.allocateRun(bytes);
+    const { ctl, table } = this;
+    const sizeClass = CLASS_OF[(bytes + 15) >> 4];
+    let slab = ctl[CTL_PARTIAL + sizeClass];
+    if (slab === 0) slab = this.openSlab(sizeClass, bytes);
+    const at = slab << 2;
+    const free = table[at + PAGE_FREE_HEAD];
+    let handle: number;
+    if (free !== 0) {
+      handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
+      const words = this.i32[handle >>> SEGMENT_SHIFT];
+      const word = (handle & OFFSET_MASK) << 2;
+      table[at + PAGE_FREE_HEAD] = words[word];
+      words[word + 1] = 0;
+    } else {
+      const granule = table[at + PAGE2_BUMP];
+      table[at + PAGE2_BUMP] = granule + CLASS_GRANULES[sizeClass];
+      handle = ((slab << PAGE_SHIFT) + granule) | 0;
+    }
+    if (++table[at + PAGE2_LIVE] === CLASS_BLOCKS[sizeClass]) this.unlinkSlab(slab, sizeClass);
+    this.count(CLASS_BYTES[sizeClass], 1);
+    if (this.accounts !== null) this.accounts[this.account] += CLASS_BYTES[sizeClass];
+    if (ctl[CTL_CAPTURE] !== 0) this.sink().allocated(handle);
+    return handle;
+  }
+
+  /** Allocates a block like `allocate`, and fills it with zeros. */
+  allocateZeroed(bytes: number): number {
+    const handle = this.allocate(bytes);
+    const start = (handle & OFFSET_MASK) << 4;
+    this.buf[handle >>> SEGMENT_SHIFT].fill(0, start, start + this.blockBytes(handle));
+    return handle;
+  }
+
+  /** Frees a block. Throws if `handle` is not a live block. */
+  release(handle: number): void {
+    if (this.accounts !== null) this.accounts[this.account] -= this.blockBytes(handle);
+    if (this.ctl[CTL_CAPTURE] !== 0) {
+      const start = (handle & OFFSET_MASK) << 4;
+      this.mutations++;
+      if (this.sink().releasing(handle, this.buf[handle >>> SEGMENT_SHIFT], start, this.blockBytes(handle))) return;
+    }
+    this.releaseHeld(handle);
+  }
+
+  /** Frees a block that the capture sink held. Unlike `release`, it bypasses the sink. */
+  releaseHeld(handle: number): void {
+    const table = this.table;
+    const page = handle >>> PAGE_SHIFT;
+    const meta = table[page << 2];
+    if ((meta & KIND_MASK) !== KIND_SLAB) {
+      this.releaseRun(handle, meta);
+      return;
+    }
+    const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
+    const sizeClass = meta >>> SLAB_CLASS_SHIFT;
+    const at = slab << 2;
+    const granule = (handle - (slab << PAGE_SHIFT)) | 0;
+    const words = this.i32[handle >>> SEGMENT_SHIFT];
+    const word = (handle & OFFSET_MASK) << 2;
+    if (granule % CLASS_GRANULES[sizeClass] !== 0 || granule >= table[at + PAGE2_BUMP]) throw notLive(handle);
+    if (words[word + 1] === (FREE_MAGIC ^ handle) && this.inFreeList(slab, granule)) throw notLive(handle);
+    words[word] = table[at + PAGE_FREE_HEAD];
+    words[word + 1] = FREE_MAGIC ^ handle;
+    table[at + PAGE_FREE_HEAD] = granule + 1;
+    const live = --table[at + PAGE2_LIVE];
+    if (live + 1 === CLASS_BLOCKS[sizeClass]) this.linkSlab(slab, sizeClass);
+    if (live === 0) this.closeSlab(slab, sizeClass);
+    this.count(-CLASS_BYTES[sizeClass], -1);
+  }
+
+  /** Returns the usable bytes of a live block. */
+  blockBytes(handle: number): number {
+    const meta = this.table[(handle >>> PAGE_SHIFT) << 2];
+    if ((meta & KIND_MASK) === KIND_SLAB) return CLASS_BYTES[meta >>> SLAB_CLASS_SHIFT];
+    if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
+    return (meta >>> RUN_PAGES_SHIFT) * PAGE_BYTES;
+  }
+
+  /**
+   * Returns true if the block can be reused for `bytes` bytes without waste. Up to 4 KiB the size class must be the same. A longer block
+   * must be at least half full, so that a growing string keeps its slack.
+   */
+  fits(handle: number, bytes: number): boolean {
+    const block = this.blockBytes(handle);
+    if (bytes > block) return false;
+    return block <= PAGE_BYTES ? CLASS_BYTES[CLASS_OF[(bytes + 15) >> 4]] === block : bytes * 2 >= block;
+  }
+
+  /**
+   * Returns true if moving a live block helps to free its slab (block-mover.ts): the slab is at most four fifths full, and the next block
+   * of its class comes from another slab that exists already. Long blocks, which alone can be pinned, never move.
+   */
+  isInSparseSlab(handle: number): boolean {
+    const page = handle >>> PAGE_SHIFT;
+    const meta = this.table[page << 2];
+    if ((meta & KIND_MASK) !== KIND_SLAB) return false;
+    const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
+    const sizeClass = meta >>> SLAB_CLASS_SHIFT;
+    const isSparse = this.table[(slab << 2) + PAGE2_LIVE] * 5 <= CLASS_BLOCKS[sizeClass] * 4;
+    return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];
+  }
+
+  // ---- access to long blocks (over 16 KiB) without the latch, see pinned-blocks.ts
+
+  /**
+   * Allocates a block that is not in the data yet, with one pin and undefined contents. Call `adopt` or `unpin` afterwards. Returns 0 if
+   * there is no space.
+   */
+  allocatePrivate(bytes: number): number {
+    if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: a private block of ${bytes} bytes`);
+    const handle = this.findRun(bytes);
+    if (handle === 0) return 0;
+    this.pinned.pin(handle);
+    this.pinned.addOrphan(handle);
+    return handle;
+  }
+
+  /** Returns a view of the first `bytes` bytes of a block, to fill a private one. */
+  bytesOf(handle: number, bytes: number): Buffer {
+    const start = (handle & OFFSET_MASK) << 4;
+    return this.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + bytes);
+  }
+
+  /** Turns a private block into an ordinary one; the caller adds it to the data. */
+  adopt(handle: number): void {
+    this.mutations++;
+    if (this.accounts !== null) this.accounts[this.account] += this.blockBytes(handle);
+    this.pinned.removeOrphan(handle);
+    this.pinned.unpin(handle);
+  }
+
+  /** Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a change. */
+  pin(handle: number): void {
+    if ((this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) !== KIND_RUN) throw new Error(`arena: handle ${handle} cannot be pinned`);
+    this.pinned.pin(handle);
+  }
+
+  /** Removes one pin. Any thread may call it, with or without the latch. */
+  unpin(handle: number): void {
+    this.pinned.unpin(handle);
+  }
+
+  /** Returns true if the block is pinned. The caller must then change a copy, not the block itself. */
+  isPinned(handle: number): boolean {
+    return (this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0;
+  }
+
+  /** Frees orphans without pins, checking at most `max`. Returns true if some were freed. Does not count as a change. */
+  freeOrphans(max: number = ALL_ORPHANS): boolean {
+    if (this.ctl[CTL_ORPHANS] === 0) return false;
+    const mutations = this.mutations;
+    let freed = false;
+    for (let handle = this.pinned.firstUnpinned(max); handle !== 0; handle = this.pinned.firstUnpinned(max)) {
+      this.pinned.removeOrphan(handle);
+      this.freeRun(handle, this.table[(handle >>> PAGE_SHIFT) << 2]);
+      freed = true;
+    }
+    this.mutations = mutations;
+    return freed;
+  }
+
+  /** Must be called before bytes of a live block change (rule "announce before changing"). */
+  willChange(handle: number): void {
+    this.mutations++;
+    if (this.ctl[CTL_CAPTURE] !== 0) this.captureChange(handle);
+  }
+
+  /** Announces a change of only `bytes` bytes from `offset` on. Unlike `willChange`, it lets a sink copy only this part of a long block. */
+  willChangePart(handle: number, offset: number, bytes: number): void {
+    this.mutations++;
+    if (this.ctl[CTL_CAPTURE] !== 0) this.captureChangePart(handle, offset, bytes);
+  }
+
+  /** Starts a capture: every thread reports changes to its captureSink until each beginCapture has had its endCapture. */
+  beginCapture(): void {
+    this.ctl[CTL_CAPTURE]++;
+  }
+
+  endCapture(): void {
+    if (this.ctl[CTL_CAPTURE] <= 0) throw new Error('arena: no capture to end');
+    this.ctl[CTL_CAPTURE]--;
+  }
+
+  capturing(): boolean {
+    return this.ctl[CTL_CAPTURE] !== 0;
+  }
+
+  liveBytes(): number {
+    return this.counts[F64_LIVE];
+  }
+
+  liveBlocks(): number {
+    return this.counts[F64_LIVE_BLOCKS];
+  }
+
+  /** Returns the bytes of the pages that slabs and long blocks use, including free space inside them. */
+  usedPageBytes(): number {
+    return this.ctl[CTL_USED_PAGES] * PAGE_BYTES;
+  }
+
+  private count(bytes: number, blocks: number): void {
+    const counts = this.counts;
+    counts[F64_LIVE] += bytes;
+    counts[F64_LIVE_BLOCKS] += blocks;
+    this.mutations++;
+  }
+
+  private sink(): CaptureSink {
+    if (this.captureSink === null) throw new Error('arena: a capture is active and this thread has no sink for it');
+    return this.captureSink;
+  }
+
+  private captureChange(handle: number): void {
+    this.sink().changing(handle, this.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, this.blockBytes(handle));
+  }
+
+  private captureChangePart(handle: number, offset: number, bytes: number): void {
+    const start = (handle & OFFSET_MASK) << 4;
+    this.sink().changingPart(handle, this.buf[handle >>> SEGMENT_SHIFT], start, this.blockBytes(handle), offset, bytes);
+  }
+
+  private openSlab(sizeClass: number, bytes: number): number {
+    const slab = this.takePages(SLAB_PAGES);
+    if (slab === 0) throw new ArenaFullError(bytes);
+    const table = this.table;
+    const at = slab << 2;
+    for (let i = 0; i < SLAB_PAGES; i++)
+      table[at + i * PAGE_WORDS] = KIND_SLAB | (i << RUN_PAGES_SHIFT) | (sizeClass << SLAB_CLASS_SHIFT);
+    table[at + PAGE_FREE_HEAD] = 0;
+    table[at + PAGE2_LIVE] = 0;
+    table[at + PAGE2_BUMP] = 0;
+    this.linkSlab(slab, sizeClass);
+    return slab;
+  }
+
+  private closeSlab(slab: number, sizeClass: number): void {
+    this.unlinkSlab(slab, sizeClass);
+    const table = this.table;
+    for (let i = 0; i < SLAB_PAGES; i++) table[(slab + i) << 2] = 0;
+    this.ctl[CTL_USED_PAGES] -= SLAB_PAGES;
+    if (this.setAside.singleSlabs >= MAX_KEPT_SLABS) return this.pool.give(slab, SLAB_PAGES);
+    this.setAside.link(slab, SLAB_PAGES);
+    table[(slab << 2) + PAGE_IS_DIRTY] = 1;
+  }
+
+  /** Returns the first of `pages` pages, or 0 if there is no space. */
+  private takePages(pages: number): number {
+    const { ctl, setAside, pool } = this;
+    const isKept = pages === SLAB_PAGES && setAside.singleSlabs > 0;
+    let page = isKept ? pool.takeSetAside(setAside, pages) : pool.take(pages, this.usesSpare);
+    if (page === 0) {
+      ctl[CTL_SURE_PAGES] = 0;
+      page = pool.takeSetAside(setAside, pages);
+      if (page === 0) return 0;
+    }
+    ctl[CTL_USED_PAGES] += pages;
+    this.table[(page << 2) + PAGE2_OWNER] = ctl[CTL_OWNER];
+    return page;
+  }
+
+  private linkSlab(slab: number, sizeClass: number): void {
+    const { ctl, table } = this;
+    const head = ctl[CTL_PARTIAL + sizeClass];
+    table[(slab << 2) + PAGE_NEXT] = head;
+    table[(slab << 2) + PAGE_PREV] = 0;
+    if (head !== 0) table[(head << 2) + PAGE_PREV] = slab;
+    ctl[CTL_PARTIAL + sizeClass] = slab;
+  }
+
+  private unlinkSlab(slab: number, sizeClass: number): void {
+    const { ctl, table } = this;
+    const next = table[(slab << 2) + PAGE_NEXT];
+    const previous = table[(slab << 2) + PAGE_PREV];
+    if (next !== 0) table[(next << 2) + PAGE_PREV] = previous;
+    if (previous !== 0) table[(previous << 2) + PAGE_NEXT] = next;
+    else ctl[CTL_PARTIAL + sizeClass] = next;
+  }
+
+  private inFreeList(slab: number, granule: number): boolean {
+    let free = this.table[(slab << 2) + PAGE_FREE_HEAD];
+    for (let i = 0; free !== 0 && i <= SLAB_GRANULES; i++) {
+      if (free === granule + 1) return true;
+      const handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
+      free = this.i32[handle >>> SEGMENT_SHIFT][(handle & OFFSET_MASK) << 2];
+    }
+    return false;
+  }
+
+  private allocateRun(bytes: number): number {
+    const handle = this.findRun(bytes);
+    if (handle === 0) throw new ArenaFullError(bytes);
+    if (this.accounts !== null) this.accounts[this.account] += this.blockBytes(handle);
+    return handle;
+  }
+
+  /** Allocates a live run and returns its handle, or 0 if there is no space. */
+  private findRun(bytes: number): number {
+    const pages = Math.ceil(bytes / PAGE_BYTES);
+    this.freeOrphans(ORPHANS_PER_ALLOCATION);
+    const page = pages <= PAGES_PER_SEGMENT ? this.takePages(pages) : 0;
+    if (page === 0) return 0;
+    this.table[page << 2] = KIND_RUN | (pages << RUN_PAGES_SHIFT);
+    this.table[(page << 2) + PAGE_PINS] = 0;
+    this.count(pages * PAGE_BYTES, 1);
+    const handle = page << PAGE_SHIFT;
+    if (this.ctl[CTL_CAPTURE] !== 0) this.sink().allocated(handle);
+    return handle;
+  }
+
+  private releaseRun(handle: number, meta: number): void {
+    if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
+    if (this.table[((handle >>> PAGE_SHIFT) << 2) + PAGE2_OWNER] !== this.ctl[CTL_OWNER]) throw notLive(handle);
+    if (this.pinned.pins(handle) === 0) return this.freeRun(handle, meta);
+    this.mutations++;
+    this.pinned.addOrphan(handle);
+  }
+
+  private freeRun(handle: number, meta: number): void {
+    const pages = meta >>> RUN_PAGES_SHIFT;
+    this.ctl[CTL_USED_PAGES] -= pages;
+    this.pool.give(handle >>> PAGE_SHIFT, pages);
+    this.count(-pages * PAGE_BYTES, -1);
+  }
+}
+
+function notLive(handle: number): Error {
+  return new Error(`arena: handle ${handle} is not a live block`);
+}
+
+if (MAX_SMALL_BYTES !== MAX_SMALL_BYTES || CTL_PARTIAL + CLASS_COUNT > CONTROL_WORDS)
+  throw new Error('arena: constants disagree');

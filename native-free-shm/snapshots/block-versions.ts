@@ -1,0 +1,344 @@
+/**
+ * Old versions of an arena's blocks, for any number of readers. Each reader has an epoch, and sees the blocks as they were when it began.
+ *
+ *   table     block handle ──► newest version ──► older version …        a version has the bytes before the first change in its epoch
+ *   readers   oldest ◄──► … ◄──► newest                                  each lists the versions that no newer reader needs
+ *
+ * A change costs at most one copy, however many readers there are. When a reader ends, each of its versions goes to the next older reader,
+ * or is freed. So a long reader keeps one version of a block, also while short readers come and go. A *mark* is a version without bytes: it
+ * tells that something with a number has changed.
+ *
+ * The versions share the store of the CopyOnWriteStore, which gets all changes from here. One object per thread and shard; everything runs
+ * under the shard's latch.
+ *
+ * Invariant 1: a reader sees the oldest version whose epoch is not before its own. If there is none, the block is unchanged.
+ * Invariant 2: no change waits or fails for a reader. If space runs out, readers end, always the oldest first.
+ */
+import type { Arena } from '../memory/arena.ts';
+import { BlockView } from './block-view.ts';
+import type { CaptureSink } from './capture.ts';
+import { type CopyOnWriteStore, hashOfHandle } from './copy-on-write-store.ts';
+import { HashTable } from '../tables/hash-table.ts';
+import { MAX_SMALL_BYTES } from '../memory/size-classes.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+
+/**
+ * The Float64 words of a shard. `oldestEpoch` is 0 without readers, `needed` counts the bytes that open readers keep, and `ended` heads the
+ * list of ended readers.
+ */
+const WORD = { table: 0, oldest: 1, newest: 2, ended: 3, oldestEpoch: 4, needed: 5, limit: 6, readers: 7 } as const;
+export const BLOCK_VERSION_WORDS = 8;
+
+/** Int32 words of the records. Both have a Float64 epoch in words 4 and 5. `id` and `kind` are the key in the table. */
+const VERSION = { hash: 0, keyBytes: 1, id: 2, kind: 3, older: 6, next: 7, copy: 8, bytes: 9, isHeld: 10 } as const;
+const READER = { older: 0, newer: 1, first: 2, granules: 3 } as const;
+const EPOCH_BYTE = 16;
+const RECORD_BYTES = 48;
+const KEY_BYTES = 8;
+const GRANULE_BYTES = 16;
+const BLOCK = 0;
+const MARK = 1;
+/** The space to reserve besides a copy: for its record, and for growth of the table. */
+const RECORD_CAPACITY_BYTES = 512 * 1024;
+/** The words of the other shards are read after this many new bytes. */
+const BYTES_PER_CHECK = 16 * 1024;
+
+/** Keeps old versions of a shard's blocks for its open readers. The caller must hold the shard's latch. */
+export class BlockVersions implements CaptureSink {
+  readonly live: Arena;
+  readonly store: Arena;
+  private readonly file: CopyOnWriteStore;
+  private readonly table: HashTable;
+  private readonly words: Float64Array;
+  private readonly allWords: readonly Float64Array[];
+  private readonly keyWords = new Int32Array(2);
+  private readonly key = Buffer.from(this.keyWords.buffer);
+  private uncheckedBytes = 0;
+
+  /** Becomes the capture sink of `live` on this thread. `allWords` has the words of all shards, which share one limit. */
+  constructor(live: Arena, file: CopyOnWriteStore, allWords: readonly Float64Array[], shard: number) {
+    this.live = live;
+    this.file = file;
+    this.store = file.shareStore();
+    this.table = new HashTable(this.store, VERSION.id * 4, VERSION.id * 4);
+    this.words = allWords[shard];
+    this.allWords = allWords;
+    live.captureSink = this;
+  }
+
+  private get(record: number, word: number): number {
+    return this.store.i32[record >>> SEGMENT_SHIFT][((record & OFFSET_MASK) << 2) + word];
+  }
+
+  private set(record: number, word: number, value: number): void {
+    this.store.i32[record >>> SEGMENT_SHIFT][((record & OFFSET_MASK) << 2) + word] = value;
+  }
+
+  /** Returns the epoch of a record, or 0 if `record` is 0. */
+  private epochOf(record: number): number {
+    return record === 0
+      ? 0
+      : this.store.view[record >>> SEGMENT_SHIFT].getFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, true);
+  }
+
+  private newRecord(epoch: number): number {
+    const record = this.store.allocate(RECORD_BYTES);
+    for (let word = 0; word < RECORD_BYTES / 4; word++) this.set(record, word, 0);
+    this.store.view[record >>> SEGMENT_SHIFT].setFloat64(((record & OFFSET_MASK) << 4) + EPOCH_BYTE, epoch, true);
+    return record;
+  }
+
+  // ---- readers
+
+  /** The number of open readers. Like `neededBytes` and `hasEnded`, it needs no latch. */
+  get readers(): number {
+    return this.words[WORD.readers];
+  }
+
+  get neededBytes(): number {
+    return this.words[WORD.needed];
+  }
+
+  /** Returns true if a reader that has not called `end` was ended by force. */
+  hasEnded(epoch: number): boolean {
+    const oldest = this.words[WORD.oldestEpoch];
+    return oldest === 0 || oldest > epoch;
+  }
+
+  /** True while a snapshot for a file keeps old bytes, too. */
+  get isFileCapturing(): boolean {
+    return this.file.isCapturing;
+  }
+
+  hasCapacity(): boolean {
+    return this.store.reserve(RECORD_CAPACITY_BYTES);
+  }
+
+  /**
+   * Begins a reader and returns its handle. Check `hasCapacity` first. `epoch` must be greater than all earlier ones. From now on
+   * `limitBytes` applies to all readers and shards together.
+   */
+  begin(epoch: number, limitBytes: number): number {
+    const { words } = this;
+    if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
+    // The other half is for the CopyOnWriteStore, which cannot give up.
+    words[WORD.limit] = Math.min(limitBytes, this.store.pool.capacityBytes / 8);
+    const reader = this.newRecord(epoch);
+    this.link(words[WORD.newest], reader);
+    this.link(reader, 0);
+    if (words[WORD.readers]++ === 0) this.live.beginCapture();
+    return reader;
+  }
+
+  private link(older: number, newer: number): void {
+    const { words } = this;
+    if (older === 0) words[WORD.oldest] = newer;
+    else this.set(older, READER.newer, newer);
+    if (newer === 0) words[WORD.newest] = older;
+    else this.set(newer, READER.older, older);
+    words[WORD.oldestEpoch] = this.epochOf(words[WORD.oldest]);
+  }
+
+  /** Ends an open reader. `collect` frees what it kept. */
+  end(reader: number): void {
+    const { words } = this;
+    this.link(this.get(reader, READER.older), this.get(reader, READER.newer));
+    words[WORD.needed] -= (this.get(reader, READER.granules) >>> 0) * GRANULE_BYTES;
+    this.set(reader, READER.older, words[WORD.ended]);
+    words[WORD.ended] = reader;
+    if (--words[WORD.readers] === 0) this.live.endCapture();
+  }
+
+  endAll(): void {
+    while (this.readers > 0) this.end(this.words[WORD.oldest]);
+  }
+
+  private enforceLimit(): void {
+    if (this.uncheckedBytes < BYTES_PER_CHECK) return;
+    this.uncheckedBytes = 0;
+    while (this.readers > 0 && this.isOverLimit()) this.end(this.words[WORD.oldest]);
+  }
+
+  /** Returns true if the readers keep too much. Shards with an older reader do not count: it has ended here, and will soon end there. */
+  private isOverLimit(): boolean {
+    const { words } = this;
+    let bytes = 0;
+    for (const other of this.allWords)
+      if (other[WORD.oldestEpoch] >= words[WORD.oldestEpoch]) bytes += other[WORD.needed];
+    return bytes > words[WORD.limit];
+  }
+
+  // ---- versions
+
+  private newest(id: number, kind: number): number {
+    this.keyWords[0] = id;
+    this.keyWords[1] = kind;
+    return this.table.find(this.words[WORD.table], hashOfHandle(id), this.key, 0, KEY_BYTES);
+  }
+
+  /** Adds a version that keeps `bytes` bytes. Returns it, or 0 if no reader needs one. */
+  private add(id: number, kind: number, bytes: number): number {
+    const { words, table } = this;
+    const reader = words[WORD.newest];
+    if (reader === 0) return 0;
+    const older = this.newest(id, kind);
+    if (this.epochOf(older) >= this.epochOf(reader)) return 0;
+    if (bytes > words[WORD.limit] || !this.store.reserve(bytes + RECORD_CAPACITY_BYTES)) {
+      this.endAll();
+      return 0;
+    }
+    const version = this.newRecord(this.epochOf(reader));
+    const hash = hashOfHandle(id);
+    this.set(version, VERSION.hash, hash);
+    this.set(version, VERSION.keyBytes, KEY_BYTES);
+    this.set(version, VERSION.id, id);
+    this.set(version, VERSION.kind, kind);
+    this.set(version, VERSION.older, older);
+    this.set(version, VERSION.bytes, bytes);
+    if (older === 0) table.insert(words[WORD.table], hash, version);
+    else table.replace(words[WORD.table], hash, older, version);
+    this.give(version, reader);
+    this.enforceLimit();
+    return version;
+  }
+
+  private give(version: number, reader: number): void {
+    const bytes = RECORD_BYTES + this.get(version, VERSION.bytes);
+    this.set(version, VERSION.next, this.get(reader, READER.first));
+    this.set(reader, READER.first, version);
+    this.set(reader, READER.granules, this.get(reader, READER.granules) + bytes / GRANULE_BYTES);
+    this.words[WORD.needed] += bytes;
+    this.uncheckedBytes += bytes;
+  }
+
+  /** Returns the handle in the store of the bytes that an open reader sees, or 0 if the arena itself has them. */
+  copyOf(handle: number, epoch: number): number {
+    let copy = 0;
+    for (let v = this.newest(handle, BLOCK); this.epochOf(v) >= epoch; v = this.get(v, VERSION.older))
+      copy = this.get(v, VERSION.copy);
+    return copy;
+  }
+
+  mark(id: number): void {
+    this.add(id, MARK, 0);
+  }
+
+  /** Returns true if `mark` was called for `id` since an open reader began. */
+  isMarked(id: number, epoch: number): boolean {
+    return this.epochOf(this.newest(id, MARK)) >= epoch;
+  }
+
+  /** Passes on or frees up to `budget` versions of an ended reader. Returns true if there are more. */
+  collect(budget: number): boolean {
+    const { words } = this;
+    const reader = words[WORD.ended];
+    if (reader === 0) return false;
+    let heir = words[WORD.newest];
+    while (this.epochOf(heir) > this.epochOf(reader)) heir = this.get(heir, READER.older);
+    let version = this.get(reader, READER.first);
+    for (; version !== 0 && budget > 0; budget--) {
+      const next = this.get(version, VERSION.next);
+      if (this.epochOf(this.get(version, VERSION.older)) < this.epochOf(heir)) this.give(version, heir);
+      else this.free(version);
+      version = next;
+    }
+    this.set(reader, READER.first, version);
+    if (version === 0) {
+      words[WORD.ended] = this.get(reader, READER.older);
+      this.store.release(reader);
+    }
+    this.enforceLimit();
+    return words[WORD.ended] !== 0;
+  }
+
+  private free(version: number): void {
+    const id = this.get(version, VERSION.id);
+    const older = this.get(version, VERSION.older);
+    let newer = this.newest(id, this.get(version, VERSION.kind));
+    if (newer !== version) {
+      while (this.get(newer, VERSION.older) !== version) newer = this.get(newer, VERSION.older);
+      this.set(newer, VERSION.older, older);
+    } else if (older !== 0) this.table.replace(this.words[WORD.table], hashOfHandle(id), version, older);
+    else this.table.remove(this.words[WORD.table], hashOfHandle(id), version);
+    if (this.get(version, VERSION.isHeld) !== 0) this.releaseHeld(id, this.get(version, VERSION.bytes));
+    if (this.get(version, VERSION.copy) !== 0) this.store.release(this.get(version, VERSION.copy));
+    this.store.release(version);
+  }
+
+  private releaseHeld(handle: number, bytes: number): void {
+    const { file, live } = this;
+    file.countHeldByOthers(-bytes);
+    const isKept =
+      file.isCapturing && file.releasing(handle, live.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, bytes);
+    if (!isKept) live.releaseHeld(handle);
+  }
+
+  private keepBytes(handle: number, buf: Buffer, start: number, bytes: number): void {
+    const version = this.add(handle, BLOCK, bytes);
+    if (version === 0) return;
+    const copy = this.store.allocate(bytes);
+    buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
+    this.set(version, VERSION.copy, copy);
+  }
+
+  // ---- CaptureSink
+
+  allocated(handle: number): void {
+    if (this.file.isCapturing) this.file.allocated(handle);
+    // An empty version saves the copy at the next change. For a short block it would cost as much as the copy.
+    if (this.readers > 0 && this.live.blockBytes(handle) > MAX_SMALL_BYTES) this.add(handle, BLOCK, 0);
+  }
+
+  changing(handle: number, buf: Buffer, start: number, bytes: number): void {
+    if (this.file.isCapturing) this.file.changing(handle, buf, start, bytes);
+    this.keepBytes(handle, buf, start, bytes);
+  }
+
+  changingPart(handle: number, buf: Buffer, start: number, bytes: number): void {
+    this.changing(handle, buf, start, bytes);
+  }
+
+  /** Copies a short block, so that its memory can be used again. A long one stays in the arena. */
+  releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
+    if (bytes <= MAX_SMALL_BYTES) this.keepBytes(handle, buf, start, bytes);
+    else if (this.hold(handle, bytes)) return true;
+    return this.file.isCapturing && this.file.releasing(handle, buf, start, bytes);
+  }
+
+  private hold(handle: number, bytes: number): boolean {
+    const version = this.add(handle, BLOCK, bytes);
+    if (version === 0) return false;
+    this.set(version, VERSION.isHeld, 1);
+    this.file.countHeldByOthers(bytes);
+    return true;
+  }
+}
+
+/** Blocks as an open reader sees them. Used under the latch. */
+export class VersionView extends BlockView {
+  /** Size of the open block. */
+  bytes = 0;
+  private readonly versions: BlockVersions;
+  private readonly epoch: number;
+
+  constructor(versions: BlockVersions, epoch: number) {
+    super(versions.live);
+    this.versions = versions;
+    this.epoch = epoch;
+  }
+
+  open(handle: number): void {
+    const copy = this.versions.copyOf(handle, this.epoch);
+    const arena = copy === 0 ? this.versions.live : this.versions.store;
+    const at = copy === 0 ? handle : copy;
+    this.buf = arena.buf[at >>> SEGMENT_SHIFT];
+    this.view = arena.view[at >>> SEGMENT_SHIFT];
+    this.i32 = arena.i32[at >>> SEGMENT_SHIFT];
+    this.byte = (at & OFFSET_MASK) << 4;
+    this.bytes = arena.blockBytes(at);
+  }
+
+  another(): VersionView {
+    return new VersionView(this.versions, this.epoch);
+  }
+}

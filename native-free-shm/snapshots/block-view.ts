@@ -1,0 +1,49 @@
+/**
+ * Access to the bytes of blocks: as they are now (LiveView), or as they were when a snapshot began (SnapshotView). Code written
+ * against BlockView works with both.
+ */
+import type { Arena } from '../memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+
+
+/** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
+export abstract class BlockView {
+  // ---- set by `open`: the block's bytes begin at `byte` of these views, at word `byte >> 2` of `i32`
+  buf: Buffer;
+  view: DataView;
+  i32: Int32Array;
+  byte = 0;
+
+  protected constructor(arena: Arena) {
+    this.buf = arena.buf[0];
+    this.view = arena.view[0];
+    this.i32 = arena.i32[0];
+  }
+
+  /** Sets the fields above to a block. */
+  abstract open(handle: number): void;
+  /** Returns a second view of the same state, with fields of its own. */
+  abstract another(): BlockView;
+}
+
+/** Blocks as they are now. Used under the shard's latch. */
+export class LiveView extends BlockView {
+  private readonly arena: Arena;
+
+  constructor(arena: Arena) {
+    super(arena);
+    this.arena = arena;
+  }
+
+  open(handle: number): void {
+    const segment = handle >>> SEGMENT_SHIFT;
+    this.buf = this.arena.buf[segment];
+    this.view = this.arena.view[segment];
+    this.i32 = this.arena.i32[segment];
+    this.byte = (handle & OFFSET_MASK) << 4;
+  }
+
+  another(): BlockView {
+    return new LiveView(this.arena);
+  }
+}

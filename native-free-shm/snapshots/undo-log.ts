@@ -1,0 +1,264 @@
+/**
+ * Undoes the changes of a script to one arena (rule "scripts can be undone", rule "announce before changing"). One object per thread
+ * and arena; everything runs under one hold of the latch.
+ *
+ *   begin ──► allocations are noted, blocks that change are copied, blocks that are released are held ──► keep, or undo
+ *
+ *   notes    by number:  handle | state: FRESH, OLD, HELD, LINE | offset and length of the old bytes | those of the line | slot
+ *   slots    hash table: handle → number + 1; open addressing
+ *   copies   old bytes, one after the other; those of long blocks have their own buffers
+ *
+ * If only a part of a longer block changes (a bucket of a table), its lines of 64 bytes are copied. A line is noted under the handle of a
+ * block that would begin there. No other block can have this handle: the surrounding block is live all the time.
+ *
+ * The arena's own bookkeeping is never restored: undo copies old bytes back and releases new blocks, keep releases held ones. Nothing is
+ * allocated per block: most scripts change a few small blocks, and must cost little more than their changes.
+ *
+ * Invariant 1: between begin and keep or undo no block that existed at begin becomes free, so old handles stay valid.
+ * Invariant 2: after a block is FRESH or OLD none of its lines is copied; so a line always has its oldest bytes, and is restored last.
+ * Invariant 3: the sink of an active snapshot sees the same changes as without an undo log; it sees releases at keep.
+ */
+import type { Arena } from '../memory/arena.ts';
+import type { CaptureSink } from './capture.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+
+const FRESH = 1;
+const OLD = 2;
+const HELD = 4;
+const LINE = 8;
+const FIRST_NOTES = 64;
+const FIRST_COPIES = 4096;
+const LINE_BYTES = 64;
+/** Blocks up to this size are copied whole, even if only a part changes. */
+const SHORT_BYTES = 256;
+const LONG_BYTES = 64 * 1024;
+/** Longer arrays are not kept for the next script. */
+const KEPT_NOTES = 1 << 14;
+const KEPT_COPIES = 1 << 20;
+
+/** Records the changes to an arena from `begin` on, so that `undo` can revert them. The latch must be held until `keep` or `undo`. */
+export class UndoLog implements CaptureSink {
+  private readonly arena: Arena;
+  private sinkBefore: CaptureSink | null = null;
+  private snapshot: CaptureSink | null = null;
+  private count = 0;
+  private handles!: Int32Array;
+  private states!: Uint8Array;
+  private offsets!: Float64Array;
+  private lengths!: Int32Array;
+  private lineOffsets!: Float64Array;
+  private lineLengths!: Int32Array;
+  private slotOf!: Int32Array;
+  private slots!: Int32Array;
+  private copies!: Buffer;
+  private copyWords!: Int32Array;
+  private copied = 0;
+  private readonly longCopies = new Map<number, Buffer>();
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+    this.ensureCapacity(FIRST_NOTES);
+    this.makeCopies(FIRST_COPIES);
+  }
+
+  /** Starts recording, so that changes from now on can be undone. */
+  begin(): void {
+    const { arena } = this;
+    this.sinkBefore = arena.captureSink;
+    this.snapshot = arena.capturing() ? arena.captureSink : null;
+    arena.captureSink = this;
+    arena.beginCapture();
+  }
+
+  private end(): void {
+    this.arena.endCapture();
+    this.arena.captureSink = this.sinkBefore;
+  }
+
+  /** Makes the changes permanent. */
+  keep(): void {
+    this.end();
+    this.releaseAll(HELD);
+    this.reset();
+  }
+
+  /** Restores all blocks as they were at `begin`. */
+  undo(): void {
+    this.end();
+    const { count, states } = this;
+    for (let note = 0; note < count; note++) if ((states[note] & OLD) !== 0) this.restore(note);
+    for (let note = 0; note < count; note++) {
+      if ((states[note] & LINE) !== 0) this.putBack(note, this.lineOffsets[note], this.lineLengths[note]);
+    }
+    this.releaseAll(FRESH);
+    this.reset();
+  }
+
+  private restore(note: number): void {
+    const handle = this.handles[note];
+    const long = this.longCopies.get(handle);
+    if (long !== undefined) long.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
+    else this.putBack(note, this.offsets[note], this.lengths[note]);
+  }
+
+  private putBack(note: number, offset: number, bytes: number): void {
+    const handle = this.handles[note];
+    this.copies.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
+  }
+
+  /** Releases the blocks with this state without charging an account: the accounts have the releases already, or the caller restores them. */
+  private releaseAll(state: number): void {
+    const { accounts } = this.arena;
+    this.arena.accounts = null;
+    for (let note = 0; note < this.count; note++) {
+      if ((this.states[note] & state) !== 0) this.arena.release(this.handles[note]);
+    }
+    this.arena.accounts = accounts;
+  }
+
+  private reset(): void {
+    const { slots, slotOf } = this;
+    for (let note = 0; note < this.count; note++) slots[slotOf[note]] = 0;
+    this.count = this.copied = 0;
+    this.snapshot = null;
+    if (this.longCopies.size > 0) this.longCopies.clear();
+    if (this.copies.length > KEPT_COPIES) this.makeCopies(FIRST_COPIES);
+    if (this.handles.length > KEPT_NOTES) this.ensureCapacity(FIRST_NOTES);
+  }
+
+  // ---- notes
+
+  /** Resizes the arrays for `notes` notes, and keeps the existing ones. */
+  private ensureCapacity(notes: number): void {
+    const { count, handles, states, offsets, lengths, lineOffsets, lineLengths } = this;
+    this.handles = new Int32Array(notes);
+    this.states = new Uint8Array(notes);
+    this.offsets = new Float64Array(notes);
+    this.lengths = new Int32Array(notes);
+    this.lineOffsets = new Float64Array(notes);
+    this.lineLengths = new Int32Array(notes);
+    this.slotOf = new Int32Array(notes);
+    this.slots = new Int32Array(notes * 2);
+    for (let note = 0; note < count; note++) {
+      this.handles[note] = handles[note];
+      this.states[note] = states[note];
+      this.offsets[note] = offsets[note];
+      this.lengths[note] = lengths[note];
+      this.lineOffsets[note] = lineOffsets[note];
+      this.lineLengths[note] = lineLengths[note];
+      this.slots[(this.slotOf[note] = this.slotFor(handles[note]))] = note + 1;
+    }
+  }
+
+  /** Returns the slot of the handle, or the empty slot where it belongs. */
+  private slotFor(handle: number): number {
+    const { slots, handles } = this;
+    const mask = slots.length - 1;
+    let slot = Math.imul(handle ^ (handle >>> 15), 0x9e3779b1) >>> 8;
+    for (slot &= mask; slots[slot] !== 0; slot = (slot + 1) & mask) if (handles[slots[slot] - 1] === handle) break;
+    return slot;
+  }
+
+  private stateOf(handle: number): number {
+    const slot = this.slotFor(handle);
+    return this.slots[slot] === 0 ? 0 : this.states[this.slots[slot] - 1];
+  }
+
+  /** Returns the number of the handle's note. Creates one without a state if there is none. */
+  private noteOf(handle: number): number {
+    let slot = this.slotFor(handle);
+    if (this.slots[slot] !== 0) return this.slots[slot] - 1;
+    if (this.count === this.handles.length) {
+      this.ensureCapacity(this.count * 2);
+      slot = this.slotFor(handle);
+    }
+    const note = this.count++;
+    this.handles[note] = handle;
+    this.states[note] = 0;
+    this.slotOf[note] = slot;
+    this.slots[slot] = note + 1;
+    return note;
+  }
+
+  // ---- copies
+
+  private makeCopies(bytes: number): void {
+    this.copies = Buffer.allocUnsafeSlow(Math.ceil(bytes / 4) * 4);
+    this.copyWords = new Int32Array(this.copies.buffer);
+  }
+
+  /** Copies `bytes` bytes from `handle` on, a multiple of 16; returns their offset in `copies`. */
+  private copy(buf: Buffer, handle: number, bytes: number): number {
+    const offset = this.copied;
+    if (offset + bytes > this.copies.length) {
+      const before = this.copies;
+      this.makeCopies(Math.max(before.length * 2, offset + bytes));
+      before.copy(this.copies, 0, 0, offset);
+    }
+    this.copied = offset + bytes;
+    if (bytes > SHORT_BYTES) {
+      const start = (handle & OFFSET_MASK) << 4;
+      buf.copy(this.copies, offset, start, start + bytes);
+      return offset;
+    }
+    // Buffer.copy creates views, which cost more than copying a few words.
+    const { copyWords } = this;
+    const words = this.arena.i32[handle >>> SEGMENT_SHIFT];
+    const from = (handle & OFFSET_MASK) << 2;
+    const to = offset >>> 2;
+    for (let i = (bytes >>> 2) - 1; i >= 0; i--) copyWords[to + i] = words[from + i];
+    return offset;
+  }
+
+  private copyLine(handle: number, buf: Buffer, bytes: number): void {
+    const note = this.noteOf(handle);
+    if ((this.states[note] & LINE) !== 0) return;
+    this.lineOffsets[note] = this.copy(buf, handle, bytes);
+    this.lineLengths[note] = bytes;
+    this.states[note] |= LINE;
+  }
+
+  // ---- CaptureSink
+
+  allocated(handle: number): void {
+    // Call noteOf first: it may replace the arrays.
+    const note = this.noteOf(handle);
+    this.states[note] |= FRESH;
+    this.snapshot?.allocated(handle);
+  }
+
+  changing(handle: number, buf: Buffer, start: number, bytes: number): void {
+    const note = this.noteOf(handle);
+    if ((this.states[note] & (FRESH | OLD)) === 0) {
+      this.states[note] |= OLD;
+      if (bytes > LONG_BYTES) this.longCopies.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
+      else {
+        this.offsets[note] = this.copy(buf, handle, bytes);
+        this.lengths[note] = bytes;
+      }
+    }
+    this.snapshot?.changing(handle, buf, start, bytes);
+  }
+
+  changingPart(handle: number, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void {
+    if (bytes <= SHORT_BYTES) return this.changing(handle, buf, start, bytes);
+    if ((this.stateOf(handle) & (FRESH | OLD)) === 0) {
+      for (let line = offset & -LINE_BYTES; line < offset + partBytes; line += LINE_BYTES) {
+        this.copyLine(handle + (line >>> 4), buf, Math.min(LINE_BYTES, bytes - line));
+      }
+    }
+    this.snapshot?.changingPart(handle, buf, start, bytes, offset, partBytes);
+  }
+
+  releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
+    const note = this.noteOf(handle);
+    const state = this.states[note];
+    if ((state & FRESH) !== 0) {
+      this.states[note] = state & ~FRESH;
+      return this.snapshot?.releasing(handle, buf, start, bytes) ?? false;
+    }
+    if ((state & HELD) !== 0) throw new Error(`undo log: block ${handle} is released twice`);
+    this.states[note] = state | HELD;
+    return true;
+  }
+}

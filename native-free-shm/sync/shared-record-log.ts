@@ -1,0 +1,147 @@
+/**
+ * A table that all threads know: a log of named records in shared memory, which each thread reads into maps of its own.
+ *
+ *   words   | lock | generation | end of the log |
+ *   log     records:  | kind | bytes of name | bytes of body | name | body | padding to 4 |
+ *
+ * Invariant 1: bytes before the end do not change within a generation. The end is stored after them.
+ * Invariant 2: a full log is written again from its start, as the next generation. Threads that see a new generation read it from the
+ *              start.
+ * Invariant 3: when `change` has returned, every thread that calls `sync` knows the change.
+ */
+
+import { bufferOf } from '../shared-bytes.ts';
+import { underWordLock } from './word-lock.ts';
+
+/** The number of Int32 words that the log uses. */
+export const RECORD_LOG_WORDS = 3;
+const LOCK = 0;
+const GENERATION = 1;
+const END = 2;
+const HEAD_BYTES = 12;
+
+/** A record of the log. Its name is latin1, and a null `body` is empty. */
+export interface LogRecord {
+  readonly kind: number;
+  readonly name: string;
+  readonly body: Buffer | null;
+}
+
+function recordBytes({ name, body }: LogRecord): number {
+  return (HEAD_BYTES + name.length + (body?.length ?? 0) + 3) & ~3;
+}
+
+/** Builds one thread's state from the records of the log. */
+export interface RecordReader {
+  /** Applies a record. `body` is a view of the log, so copy what must be kept, or see `whileUnchanged`. */
+  apply(kind: number, name: string, body: Buffer): void;
+  /** Forgets all records, because a new generation begins. */
+  clear(): void;
+  /** Returns the records that a new generation begins with. Their bodies are not ranges of the log. */
+  lasting(): Iterable<LogRecord>;
+}
+
+/** One thread's access to the log. `change` appends records, and `sync` passes those of other threads to this thread's reader. */
+export class SharedRecordLog {
+  private readonly words: Int32Array;
+  private readonly log: Buffer;
+  private readonly reader: RecordReader;
+  private generation = 0;
+  private at = 0;
+
+  constructor(words: Int32Array, log: SharedArrayBuffer, reader: RecordReader) {
+    this.words = words;
+    this.log = bufferOf(log);
+    this.reader = reader;
+  }
+
+  /** Bytes of all records. */
+  get bytes(): number {
+    return this.at;
+  }
+
+  /** Reads new records. */
+  sync(): void {
+    const { words } = this;
+    if (Atomics.load(words, END) === this.at && words[GENERATION] === this.generation) return;
+    underWordLock(words, LOCK, () => this.readOn());
+  }
+
+  /** Reads new records, and runs `section` while no thread changes the log. So `section` may read bodies where `apply` has seen them. */
+  whileUnchanged<T>(section: () => T): T {
+    return underWordLock(this.words, LOCK, () => {
+      this.readOn();
+      return section();
+    });
+  }
+
+  /**
+   * Appends the records that `decide` returns, and reads them. Other threads see all of them or none. `decide` runs under the lock and sees
+   * all earlier records. Returns false, and changes nothing, if the log is full.
+   */
+  change(decide: () => readonly LogRecord[]): boolean {
+    return underWordLock(this.words, LOCK, () => {
+      this.readOn();
+      const records = decide();
+      const bytes = records.reduce((sum, one) => sum + recordBytes(one), 0);
+      if (this.at + bytes > this.log.length) this.writeAnew();
+      if (this.at + bytes > this.log.length) return false;
+      for (const record of records) this.write(record);
+      this.readOn();
+      return true;
+    });
+  }
+
+  /** Begins a new generation with the lasting records, so that the pages of the others are used again. */
+  compact(): void {
+    underWordLock(this.words, LOCK, () => {
+      this.readOn();
+      this.writeAnew();
+    });
+  }
+
+  private readOn(): void {
+    const { words } = this;
+    if (words[GENERATION] !== this.generation) {
+      this.generation = words[GENERATION];
+      this.at = 0;
+      this.reader.clear();
+    }
+    const end = words[END];
+    while (this.at < end) this.readRecord();
+  }
+
+  private readRecord(): void {
+    const { log, at } = this;
+    const nameEnd = at + HEAD_BYTES + log.readInt32LE(at + 4);
+    const bodyEnd = nameEnd + log.readInt32LE(at + 8);
+    this.at = (bodyEnd + 3) & ~3;
+    this.reader.apply(
+      log.readInt32LE(at),
+      log.toString('latin1', at + HEAD_BYTES, nameEnd),
+      log.subarray(nameEnd, bodyEnd),
+    );
+  }
+
+  private write(record: LogRecord): void {
+    const { log, words } = this;
+    const { kind, name, body } = record;
+    const at = words[END];
+    const length = body === null ? 0 : body.length;
+    log.writeInt32LE(kind, at);
+    log.writeInt32LE(name.length, at + 4);
+    log.writeInt32LE(length, at + 8);
+    log.write(name, at + HEAD_BYTES, 'latin1');
+    body?.copy(log, at + HEAD_BYTES + name.length);
+    Atomics.store(words, END, at + recordBytes(record));
+  }
+
+  private writeAnew(): void {
+    const { words } = this;
+    const lasting = [...this.reader.lasting()];
+    words[GENERATION] = (words[GENERATION] + 1) | 0;
+    words[END] = 0;
+    for (const record of lasting) this.write(record);
+    this.readOn();
+  }
+}

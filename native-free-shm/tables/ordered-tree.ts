@@ -1,0 +1,599 @@
+/**
+ * Counted B+ tree in an arena: elements (key f64, entry int32) in order of their keys; the owner's tie-break orders equal keys.
+ * Finds elements by key and by rank, and returns the rank of an element.
+ *
+ *   root (32 bytes)      count, top node, height, first and last leaf, numbers of nodes                  TREE_ROOT_FIELDS
+ *   inner (1024 bytes)   | n - - - | 50 first keys f64 | 50 first entries | 50 child handles | 50 element counts |
+ *   leaf (768 bytes)     | n capacity previous next | `capacity` keys f64 | `capacity` entries |  capacity 62; a single leaf starts at 4
+ *
+ *   12 bytes per element in a full leaf; 12.7 in total after ascending or descending inserts (a split at an end of the tree leaves
+ *   the full node full), about 18.5 after random ones.
+ *
+ * A tree is a root handle; all state but the cursor is in the arena, under the shard's latch. The owner sets its probe (the value that
+ * tie.compare compares with) before each call that takes a key. The tree never reads an entry. The cursor is valid until the next
+ * change of its tree, or the next seek in any tree of this object.
+ *
+ * Invariant 1: all leaves are `height` inner nodes below the top; they are linked in order, 0 at both ends. No node is empty;
+ *              an empty tree has top 0. If the top is an inner node, it has at least two children.
+ * Invariant 2: slot i of an inner node has child i, the number of elements below it, and the key and entry of the first of these.
+ * Invariant 3: elements are strictly ascending by (key, tie-break).
+ * Invariant 4: a removal merges its leaf (then its parent, and so on) with a neighbour under the same parent if both together fill at
+ *              most three quarters of a node; so two such neighbours fill more, or nothing has been removed from them.
+ * Invariant 5: only create and insert allocate: at most growthBytes(n, root) for n inserts. Every change of a block is announced.
+ */
+import type { BlockMover, EntryMove } from './block-mover.ts';
+import { checkTree } from './tree-check.ts';
+import {
+  CAPACITY,
+  CHILDREN,
+  COUNT,
+  COUNTS,
+  FILLED,
+  FIRST_CAPACITY,
+  FIRST_LEAF,
+  FIRSTS,
+  HEADER_F64,
+  HEADER_WORDS,
+  HEIGHT,
+  INNER_BYTES,
+  INNER_CAPACITY,
+  INNER_HALF,
+  INNER_MERGE,
+  INNERS,
+  LAST_LEAF,
+  LEAF_BYTES,
+  LEAF_CAPACITY,
+  LEAF_HALF,
+  LEAF_MERGE,
+  LEAVES,
+  MAX_HEIGHT,
+  NEXT,
+  PREVIOUS,
+  ROOT_BYTES,
+  SECOND_CAPACITY,
+  THIRD_CAPACITY,
+  TOP,
+  TreeNodes,
+} from './tree-nodes.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+
+export type { TieBreak } from './tree-nodes.ts';
+
+
+/** Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's cursor. */
+export class OrderedTree extends TreeNodes {
+  /** These fields are the cursor. */
+  private leaf = 0;
+  private index = 0;
+  private filled = 0;
+  private position = 0;
+  private keys: Float64Array = new Float64Array(0);
+  private keysAt = 0;
+  private entries: Int32Array = new Int32Array(0);
+  private entriesAt = 0;
+
+  /** Creates an empty tree; returns its root. */
+  create(): number {
+    const root = this.arena.allocate(ROOT_BYTES);
+    const r = this.i32[root >>> SEGMENT_SHIFT];
+    const at = (root & OFFSET_MASK) << 2;
+    for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
+    return root;
+  }
+
+  count(root: number): number {
+    return this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
+  }
+
+  /** Adds (key, entry); the owner's probe is the entry. Throws if the element exists, or if the key is NaN. */
+  insert(root: number, key: number, entry: number): void {
+    if (Number.isNaN(key)) throw new RangeError('tree: NaN is not a key');
+    if (this.count(root) === 0) return this.insertAt(root, 0, 0, key, entry);
+    const leaf = this.descend(root, key);
+    const index = this.indexIn(leaf, key, false);
+    if (this.isProbe(leaf, index, key)) throw new Error('tree: the element exists already');
+    this.insertAt(root, leaf, index, key, entry);
+  }
+
+  /** Adds an element after all others. Needs no probe and compares no entry. */
+  append(root: number, key: number, entry: number): void {
+    const count = this.count(root);
+    if (count === 0) return this.insert(root, key, entry);
+    const leaf = this.descendToRank(root, count - 1);
+    const at = (leaf & OFFSET_MASK) << 2;
+    const index = this.i32[leaf >>> SEGMENT_SHIFT][at + FILLED];
+    if (!(key >= this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index - 1])) throw new Error('tree: not the last key');
+    this.insertAt(root, leaf, index, key, entry);
+  }
+
+  /** Adds an element at `index` of the leaf at the end of the path. `leaf` is 0 if the tree is empty. */
+  private insertAt(root: number, leaf: number, index: number, key: number, entry: number): void {
+    const { arena, i32 } = this;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    arena.willChange(root);
+    r[rootAt + COUNT]++;
+    if (leaf === 0) leaf = this.openFirstLeaf(r, rootAt);
+    this.addToCounts(1);
+    const at = (leaf & OFFSET_MASK) << 2;
+    const words = i32[leaf >>> SEGMENT_SHIFT];
+    if (words[at + FILLED] === words[at + CAPACITY]) {
+      if (words[at + CAPACITY] === LEAF_CAPACITY) {
+        this.splitLeaf(root, leaf, index, key, entry);
+        return;
+      }
+      leaf = this.growOnlyLeaf(r, rootAt, leaf);
+    }
+    this.putElement(leaf, index, key, entry);
+    if (index === 0) this.setFirsts(this.depth - 1, key, entry);
+  }
+
+  /** Removes the element (key, probe). Returns its entry, or 0 if it is absent. */
+  remove(root: number, key: number): number {
+    if (this.count(root) === 0) return 0;
+    const leaf = this.descend(root, key);
+    const index = this.indexIn(leaf, key, false);
+    return this.isProbe(leaf, index, key) ? this.removeAt(root, leaf, index) : 0;
+  }
+
+  /** Removes the element with this rank, 0 … count - 1; returns its entry. Needs no probe. */
+  removeRank(root: number, rank: number): number {
+    const leaf = this.descendToRank(root, rank);
+    return this.removeAt(root, leaf, rank - this.before);
+  }
+
+  /** Removes the element at `index` of the leaf at the end of the path; returns its entry. */
+  private removeAt(root: number, leaf: number, index: number): number {
+    const { arena, i32 } = this;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    arena.willChange(root);
+    r[rootAt + COUNT]--;
+    this.addToCounts(-1);
+    const entry = this.removeElement(leaf, index);
+    const words = i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    if (words[at + FILLED] === 0) {
+      this.dropLeaf(r, rootAt, leaf);
+      this.mergeUpwards(r, rootAt, this.removeChild(r, rootAt, this.depth - 1));
+      return entry;
+    }
+    if (index === 0) {
+      const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2];
+      this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], first);
+    }
+    if (words[at + FILLED] <= LEAF_HALF) this.mergeUpwards(r, rootAt, this.depth);
+    return entry;
+  }
+
+  /** Changes the entry of the element (key, probe); the old entry must still be readable. Throws if the element is absent. */
+  replaceEntry(root: number, key: number, entry: number): void {
+    const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
+    const index = leaf === 0 ? 0 : this.indexIn(leaf, key, false);
+    if (leaf === 0 || !this.isProbe(leaf, index, key)) throw new Error('tree: no such element');
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    this.arena.willChange(leaf);
+    words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index] = entry;
+    if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
+  }
+
+  // ---- cursor: a move returns false, and the cursor stays, if there is no such element
+
+  /** Moves to the first element >= (key, probe), or > (key, probe) if `after` is true. */
+  seek(root: number, key: number, after: boolean): boolean {
+    if (this.count(root) === 0) return false;
+    const leaf = this.descend(root, key);
+    const index = this.indexIn(leaf, key, after);
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    if (index < words[at + FILLED]) this.setCursor(leaf, index, this.before + index);
+    else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT], 0, this.before + index);
+    else return false;
+    return true;
+  }
+
+  /** Moves to the element with this rank, 0 … count - 1. */
+  seekRank(root: number, rank: number): boolean {
+    const r = this.i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    if (!(rank >= 0 && rank < r[rootAt + COUNT])) return false;
+    let node = r[rootAt + TOP];
+    let left = rank;
+    for (let level = r[rootAt + HEIGHT]; level > 0; level--) {
+      const words = this.i32[node >>> SEGMENT_SHIFT];
+      const at = (node & OFFSET_MASK) << 2;
+      let child = 0;
+      while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
+      node = words[at + CHILDREN + child];
+    }
+    this.setCursor(node, left, rank);
+    return true;
+  }
+
+  rank(_root: number): number {
+    return this.position;
+  }
+
+  first(root: number): boolean {
+    const leaf = this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + FIRST_LEAF];
+    if (leaf === 0) return false;
+    this.setCursor(leaf, 0, 0);
+    return true;
+  }
+
+  last(root: number): boolean {
+    const r = this.i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    const leaf = r[rootAt + LAST_LEAF];
+    if (leaf === 0) return false;
+    this.setCursor(leaf, this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + FILLED] - 1, r[rootAt + COUNT] - 1);
+    return true;
+  }
+
+  /** Moves to the next element, if there is one. */
+  next(): boolean {
+    if (this.index + 1 < this.filled) {
+      this.index++;
+      this.position++;
+      return true;
+    }
+    const next = this.i32[this.leaf >>> SEGMENT_SHIFT][((this.leaf & OFFSET_MASK) << 2) + NEXT];
+    if (next === 0) return false;
+    this.setCursor(next, 0, this.position + 1);
+    return true;
+  }
+
+  /** Moves to the previous element, if there is one. */
+  prev(): boolean {
+    if (this.index > 0) {
+      this.index--;
+      this.position--;
+      return true;
+    }
+    const previous = this.i32[this.leaf >>> SEGMENT_SHIFT][((this.leaf & OFFSET_MASK) << 2) + PREVIOUS];
+    if (previous === 0) return false;
+    const filled = this.i32[previous >>> SEGMENT_SHIFT][((previous & OFFSET_MASK) << 2) + FILLED];
+    this.setCursor(previous, filled - 1, this.position - 1);
+    return true;
+  }
+
+  entry(): number {
+    return this.entries[this.entriesAt + this.index];
+  }
+
+  key(): number {
+    return this.keys[this.keysAt + this.index];
+  }
+
+  // ---- the whole tree
+
+  /**
+   * Frees a tree that is no longer in use, up to `budget` leaves per call, without reading entries. Returns false when everything is freed,
+   * including the root.
+   */
+  releaseStep(root: number, budget: number): boolean {
+    const { arena, i32, pathNode } = this;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    for (; budget > 0 && r[rootAt + TOP] !== 0; budget--) {
+      let node = r[rootAt + TOP];
+      let depth = 0;
+      for (; depth < r[rootAt + HEIGHT]; depth++) {
+        const at = (node & OFFSET_MASK) << 2;
+        pathNode[depth] = node;
+        node = i32[node >>> SEGMENT_SHIFT][at + CHILDREN + i32[node >>> SEGMENT_SHIFT][at + FILLED] - 1];
+      }
+      for (;;) {
+        arena.release(node);
+        if (--depth < 0) break;
+        node = pathNode[depth];
+        arena.willChange(node);
+        if (--i32[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 2) + FILLED] > 0) break;
+      }
+      if (depth >= 0) continue;
+      arena.willChange(root);
+      r[rootAt + TOP] = 0;
+    }
+    if (r[rootAt + TOP] !== 0) return true;
+    arena.release(root);
+    return false;
+  }
+
+  /** Returns the bytes of root and nodes. */
+  bytes(root: number): number {
+    const r = this.i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    if (r[rootAt + TOP] === 0) return ROOT_BYTES;
+    if (r[rootAt + HEIGHT] === 0) return ROOT_BYTES + this.arena.blockBytes(r[rootAt + TOP]);
+    return ROOT_BYTES + r[rootAt + LEAVES] * LEAF_BYTES + r[rootAt + INNERS] * INNER_BYTES;
+  }
+
+  /**
+   * Returns an upper bound of the bytes that `inserts` inserts allocate in the tree `root`, where 0 means a new tree. Without `root` the
+   * bound holds for any tree. That is much more for many inserts, because each could meet another full leaf.
+   */
+  growthBytes(inserts: number, root?: number): number {
+    let fullNodes = inserts;
+    if (root === 0) {
+      fullNodes = 0;
+    } else if (root !== undefined) {
+      const r = this.i32[root >>> SEGMENT_SHIFT];
+      const rootAt = (root & OFFSET_MASK) << 2;
+      fullNodes = Math.min(inserts, r[rootAt + LEAVES] + r[rootAt + INNERS]);
+    }
+    // A node that has split takes half its capacity in inserts until it splits again. A split at the end leaves two such nodes.
+    const splits = fullNodes + Math.ceil(inserts / (LEAF_HALF / 2));
+    return (
+      ROOT_BYTES + 64 + 160 + 384 + 2 * LEAF_BYTES + splits * (LEAF_BYTES + INNER_BYTES) + MAX_HEIGHT * INNER_BYTES
+    );
+  }
+
+  /** Throws on a broken invariant; `visit` gets the elements in order. For tests and DEBUG. */
+  check(root: number, visit: (key: number, entry: number) => void = () => {}): void {
+    checkTree(this.arena, root, visit);
+  }
+
+  private setCursor(leaf: number, index: number, position: number): void {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    this.leaf = leaf;
+    this.index = index;
+    this.position = position;
+    this.filled = words[at + FILLED];
+    this.keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    this.keysAt = (at >> 1) + HEADER_F64;
+    this.entries = words;
+    this.entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
+  }
+
+  // ---- defragmentation
+
+  /**
+   * Moves one leaf, the nodes above it and its entries out of sparse slabs. `cursor` 0 starts; returns the next cursor, 0 at the end. It goes
+   * from the last entry to the first, so that appending cannot prolong the walk, and stops inside the leaf when the mover's budget is spent.
+   * `moveEntry` must not use this object.
+   */
+  moveLeaf(root: number, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
+    const count = this.count(root);
+    if (count === 0) return 0;
+    const rank = (cursor > 0 && cursor < count ? cursor : count) - 1;
+    const old = this.descendToRank(root, rank);
+    const { pathNode, pathAt } = this;
+    let node = mover.moveAt(root, TOP);
+    for (let depth = 0; depth < this.depth; depth++) {
+      pathNode[depth] = node;
+      node = mover.moveAt(node, CHILDREN + pathAt[depth]);
+    }
+    if (node !== old) this.relinkLeaf(root, node);
+    const { before } = this;
+    return moveEntry === undefined ? before : before + this.moveEntries(node, rank - before, mover, moveEntry);
+  }
+
+  /** Makes its neighbours, or the root at an end of the tree, refer to a leaf that has moved. */
+  private relinkLeaf(root: number, leaf: number): void {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    if (words[at + PREVIOUS] === 0) this.setWord(root, FIRST_LEAF, leaf);
+    else this.setWord(words[at + PREVIOUS], NEXT, leaf);
+    if (words[at + NEXT] === 0) this.setWord(root, LAST_LEAF, leaf);
+    else this.setWord(words[at + NEXT], PREVIOUS, leaf);
+  }
+
+  /** Moves the entries of the leaf at the end of the path, from index `last` down, and at least one. Returns how many are left. */
+  private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    const first = HEADER_WORDS + words[at + CAPACITY] * 2;
+    for (let index = last; index >= 0; index--) {
+      if (index < last && mover.budget <= 0) return index + 1;
+      const entry = moveEntry(words[at + first + index]);
+      if (entry === words[at + first + index]) continue;
+      this.setWord(leaf, first + index, entry);
+      if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
+    }
+    return 0;
+  }
+
+  private setWord(block: number, word: number, value: number): void {
+    this.arena.willChange(block);
+    this.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + word] = value;
+  }
+
+  // ---- growth
+
+  private openFirstLeaf(r: Int32Array, rootAt: number): number {
+    const leaf = this.newLeaf(FIRST_CAPACITY);
+    r[rootAt + TOP] = leaf;
+    r[rootAt + FIRST_LEAF] = leaf;
+    r[rootAt + LAST_LEAF] = leaf;
+    r[rootAt + LEAVES] = 1;
+    this.depth = 0;
+    return leaf;
+  }
+
+  private growOnlyLeaf(r: Int32Array, rootAt: number, leaf: number): number {
+    const capacity = this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + CAPACITY];
+    const wide = this.newLeaf(
+      capacity < SECOND_CAPACITY ? SECOND_CAPACITY : capacity < THIRD_CAPACITY ? THIRD_CAPACITY : LEAF_CAPACITY,
+    );
+    this.copyElements(leaf, 0, capacity, wide, 0);
+    this.i32[wide >>> SEGMENT_SHIFT][((wide & OFFSET_MASK) << 2) + FILLED] = capacity;
+    this.arena.release(leaf);
+    r[rootAt + TOP] = wide;
+    r[rootAt + FIRST_LEAF] = wide;
+    r[rootAt + LAST_LEAF] = wide;
+    return wide;
+  }
+
+  /** Splits a full leaf for a new element at `index`; at an end of the tree the full leaf stays full. */
+  private splitLeaf(root: number, leaf: number, index: number, key: number, entry: number): void {
+    const { arena, i32 } = this;
+    const right = this.newLeaf(LEAF_CAPACITY);
+    const words = i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    const rightWords = i32[right >>> SEGMENT_SHIFT];
+    const rightAt = (right & OFFSET_MASK) << 2;
+    const next = words[at + NEXT];
+    const isAscending = next === 0 && index === LEAF_CAPACITY;
+    const isDescending = words[at + PREVIOUS] === 0 && index === 0;
+    const keep = isAscending ? LEAF_CAPACITY : isDescending ? 0 : LEAF_HALF;
+    this.copyElements(leaf, keep, LEAF_CAPACITY, right, 0);
+    arena.willChange(leaf);
+    words[at + FILLED] = keep;
+    rightWords[rightAt + FILLED] = LEAF_CAPACITY - keep;
+    words[at + NEXT] = right;
+    rightWords[rightAt + PREVIOUS] = leaf;
+    rightWords[rightAt + NEXT] = next;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    if (next === 0) {
+      r[rootAt + LAST_LEAF] = right;
+    } else {
+      arena.willChange(next);
+      i32[next >>> SEGMENT_SHIFT][((next & OFFSET_MASK) << 2) + PREVIOUS] = right;
+    }
+    r[rootAt + LEAVES]++;
+    if (index > keep || index === LEAF_CAPACITY) this.putElement(right, index - keep, key, entry);
+    else this.putElement(leaf, index, key, entry);
+    if (index === 0) this.setFirsts(this.depth - 1, key, entry);
+    this.addChild(r, rootAt, leaf, right, isAscending, isDescending);
+  }
+
+  /** Adds `right`, split off `left`, to the nodes of the path, which split if they are full. */
+  private addChild(
+    r: Int32Array,
+    rootAt: number,
+    left: number,
+    right: number,
+    isAscending: boolean,
+    isDescending: boolean,
+  ): void {
+    const { arena, i32, pathNode, pathAt } = this;
+    let height = 0;
+    for (let depth = this.depth - 1; depth >= 0; depth--, height++) {
+      const node = pathNode[depth];
+      const words = i32[node >>> SEGMENT_SHIFT];
+      const at = (node & OFFSET_MASK) << 2;
+      const slot = pathAt[depth] + 1;
+      arena.willChange(node);
+      words[at + COUNTS + slot - 1] = this.elementsOf(left, height);
+      if (words[at + FILLED] < INNER_CAPACITY) {
+        this.putChild(node, slot, right, height);
+        return;
+      }
+      const sibling = arena.allocate(INNER_BYTES);
+      r[rootAt + INNERS]++;
+      const keep = isAscending ? INNER_CAPACITY : isDescending ? 1 : INNER_HALF;
+      this.moveChildren(node, keep, sibling);
+      if (slot > keep || slot === INNER_CAPACITY) this.putChild(sibling, slot - keep, right, height);
+      else this.putChild(node, slot, right, height);
+      left = node;
+      right = sibling;
+    }
+    if (height >= MAX_HEIGHT) throw new Error('tree: too high');
+    const top = arena.allocate(INNER_BYTES);
+    i32[top >>> SEGMENT_SHIFT][((top & OFFSET_MASK) << 2) + FILLED] = 0;
+    this.putChild(top, 0, left, height);
+    this.putChild(top, 1, right, height);
+    r[rootAt + INNERS]++;
+    r[rootAt + TOP] = top;
+    r[rootAt + HEIGHT] = height + 1;
+  }
+
+  // ---- shrinking
+
+  /** Unlinks a leaf and frees it. */
+  private dropLeaf(r: Int32Array, rootAt: number, leaf: number): void {
+    const { arena, i32 } = this;
+    const at = (leaf & OFFSET_MASK) << 2;
+    const previous = i32[leaf >>> SEGMENT_SHIFT][at + PREVIOUS];
+    const next = i32[leaf >>> SEGMENT_SHIFT][at + NEXT];
+    if (previous === 0) {
+      r[rootAt + FIRST_LEAF] = next;
+    } else {
+      arena.willChange(previous);
+      i32[previous >>> SEGMENT_SHIFT][((previous & OFFSET_MASK) << 2) + NEXT] = next;
+    }
+    if (next === 0) {
+      r[rootAt + LAST_LEAF] = previous;
+    } else {
+      arena.willChange(next);
+      i32[next >>> SEGMENT_SHIFT][((next & OFFSET_MASK) << 2) + PREVIOUS] = previous;
+    }
+    r[rootAt + LEAVES]--;
+    arena.release(leaf);
+  }
+
+  /**
+   * Removes the path's child at `depth` from its node, and frees nodes that become empty. Returns the depth of the node that lost a slot
+   * and has others, or -1 if the tree is empty.
+   */
+  private removeChild(r: Int32Array, rootAt: number, depth: number): number {
+    const { arena, i32, f64, pathNode, pathAt } = this;
+    for (; depth >= 0; depth--) {
+      const node = pathNode[depth];
+      const words = i32[node >>> SEGMENT_SHIFT];
+      const at = (node & OFFSET_MASK) << 2;
+      this.closeSlot(node, pathAt[depth]);
+      if (words[at + FILLED] > 0) {
+        if (pathAt[depth] === 0)
+          this.setFirsts(depth - 1, f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], words[at + FIRSTS]);
+        return depth;
+      }
+      arena.release(node);
+      r[rootAt + INNERS]--;
+    }
+    r[rootAt + TOP] = 0;
+    r[rootAt + HEIGHT] = 0;
+    return -1;
+  }
+
+  /** Merges the path's shrunken node at `depth` with a neighbour, then the nodes above. The depth of the leaf is the path's length. */
+  private mergeUpwards(r: Int32Array, rootAt: number, depth: number): void {
+    const { arena, i32, pathNode, pathAt } = this;
+    for (; depth > 0; depth--) {
+      const parent = pathNode[depth - 1];
+      const index = pathAt[depth - 1];
+      const isLeaf = depth === r[rootAt + HEIGHT];
+      const max = isLeaf ? LEAF_MERGE : INNER_MERGE;
+      if (index > 0 && this.filledBoth(parent, index - 1) <= max) this.merge(r, rootAt, parent, index - 1, isLeaf);
+      else if (this.filledBoth(parent, index) <= max) this.merge(r, rootAt, parent, index, isLeaf);
+      else break;
+    }
+    while (r[rootAt + HEIGHT] > 0) {
+      const top = r[rootAt + TOP];
+      const at = (top & OFFSET_MASK) << 2;
+      if (i32[top >>> SEGMENT_SHIFT][at + FILLED] > 1) return;
+      r[rootAt + TOP] = i32[top >>> SEGMENT_SHIFT][at + CHILDREN];
+      r[rootAt + HEIGHT]--;
+      r[rootAt + INNERS]--;
+      arena.release(top);
+    }
+  }
+
+  /** Merges child `slot` + 1 into child `slot`. */
+  private merge(r: Int32Array, rootAt: number, parent: number, slot: number, isLeaf: boolean): void {
+    const { arena, i32 } = this;
+    const words = i32[parent >>> SEGMENT_SHIFT];
+    const at = (parent & OFFSET_MASK) << 2;
+    const left = words[at + CHILDREN + slot];
+    const right = words[at + CHILDREN + slot + 1];
+    const leftAt = (left & OFFSET_MASK) << 2;
+    arena.willChange(left);
+    arena.willChange(parent);
+    words[at + COUNTS + slot] += words[at + COUNTS + slot + 1];
+    if (isLeaf) {
+      const filled = i32[left >>> SEGMENT_SHIFT][leftAt + FILLED];
+      const moving = i32[right >>> SEGMENT_SHIFT][((right & OFFSET_MASK) << 2) + FILLED];
+      this.copyElements(right, 0, moving, left, filled);
+      i32[left >>> SEGMENT_SHIFT][leftAt + FILLED] = filled + moving;
+      this.dropLeaf(r, rootAt, right);
+    } else {
+      this.appendChildren(right, 0, left);
+      arena.release(right);
+      r[rootAt + INNERS]--;
+    }
+    this.closeSlot(parent, slot + 1);
+  }
+}

@@ -1,0 +1,100 @@
+/** Walks the entries of a HashTable through a view of its blocks. The table must not change in that view meanwhile. */
+import type { BlockView } from '../snapshots/block-view.ts';
+
+const COUNT = 0;
+const MASK = 1;
+const SPLIT = 2;
+const DIRECTORY = 3;
+const DIRECTORY_PAGES = 4;
+const SLOTS = 12;
+const HANDLES = 3;
+const OVERFLOW = 15;
+const BUCKET_SHIFT = 4;
+const PAGE_BUCKETS_SHIFT = 10;
+const PAGE_BUCKETS_MASK = 1023;
+
+/** Iterates over a hash table in bucket order. Call `start`, then `next` until it returns 0. */
+export class TableWalk {
+  /** Number of entries and buckets. */
+  count = 0;
+  buckets = 0;
+  private readonly blocks: BlockView;
+  private directory = 0;
+  private hasPages = false;
+  private mask = 0;
+  private bucket = 0;
+  private endBucket = 0;
+  /** Position of the walk: block, first word of the bucket in it, next slot. */
+  private block = 0;
+  private word = 0;
+  private slot = 0;
+
+  /** `blocks` must not be shared with other readers. */
+  constructor(blocks: BlockView) {
+    this.blocks = blocks;
+  }
+
+  /** Starts a walk; root 0 is an empty table. */
+  start(root: number): void {
+    this.count = 0;
+    this.buckets = this.endBucket = 0;
+    this.bucket = -1;
+    this.block = 0;
+    if (root === 0) return;
+    const blocks = this.blocks;
+    blocks.open(root);
+    const { i32 } = blocks;
+    const at = blocks.byte >> 2;
+    this.directory = i32[at + DIRECTORY];
+    if (this.directory === 0) return;
+    this.count = i32[at + COUNT];
+    this.mask = i32[at + MASK];
+    this.buckets = this.endBucket = this.mask + 1 + i32[at + SPLIT];
+    this.hasPages = i32[at + DIRECTORY_PAGES] !== 0;
+  }
+
+  /** Returns the bucket of the entries with this hash. */
+  bucketOf(hash: number): number {
+    const divided = hash & ((this.mask << 1) | 1);
+    return divided < this.buckets ? divided : hash & this.mask;
+  }
+
+  /** Limits the walk to this bucket. Call it after `start`. */
+  onlyBucket(bucket: number): void {
+    this.bucket = bucket - 1;
+    this.endBucket = Math.min(bucket + 1, this.buckets);
+    this.block = 0;
+  }
+
+  /** Returns the next entry, or 0 at the end. */
+  next(): number {
+    const blocks = this.blocks;
+    for (;;) {
+      if (this.block === 0 && !this.openBucket()) return 0;
+      blocks.open(this.block);
+      const { i32 } = blocks;
+      const at = (blocks.byte >> 2) + this.word;
+      // Entries fill a bucket from the front.
+      const entry = this.slot < SLOTS ? i32[at + HANDLES + this.slot] : 0;
+      if (entry !== 0) {
+        this.slot++;
+        return entry;
+      }
+      this.block = i32[at + OVERFLOW];
+      this.word = 0;
+      this.slot = 0;
+    }
+  }
+
+  private openBucket(): boolean {
+    if (++this.bucket >= this.endBucket) return false;
+    this.block = this.directory;
+    if (this.hasPages) {
+      this.blocks.open(this.directory);
+      this.block = this.blocks.i32[(this.blocks.byte >> 2) + (this.bucket >>> PAGE_BUCKETS_SHIFT)];
+    }
+    this.word = (this.bucket & PAGE_BUCKETS_MASK) << BUCKET_SHIFT;
+    this.slot = 0;
+    return true;
+  }
+}

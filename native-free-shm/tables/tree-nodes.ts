@@ -1,0 +1,338 @@
+/** Operations on single nodes of an OrderedTree (ordered-tree.ts): searching them and moving slots. */
+import type { Arena } from '../memory/arena.ts';
+import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+
+
+export const COUNT = 0;
+export const TOP = 1;
+export const HEIGHT = 2;
+export const FIRST_LEAF = 3;
+export const LAST_LEAF = 4;
+export const LEAVES = 5;
+export const INNERS = 6;
+export const ROOT_BYTES = 32;
+
+/** Number of elements of a leaf, or children of an inner node. */
+export const FILLED = 0;
+export const CAPACITY = 1;
+export const PREVIOUS = 2;
+export const NEXT = 3;
+export const HEADER_WORDS = 4;
+export const HEADER_F64 = 2;
+export const LEAF_CAPACITY = 62;
+export const LEAF_HALF = 31;
+export const LEAF_MERGE = 46;
+export const LEAF_BYTES = 768;
+/** The capacities of a single leaf: blocks of 64, 160, 384 and 768 bytes. */
+export const FIRST_CAPACITY = 4;
+export const SECOND_CAPACITY = 12;
+export const THIRD_CAPACITY = 30;
+
+export const INNER_CAPACITY = 50;
+export const INNER_HALF = 25;
+export const INNER_MERGE = 37;
+export const INNER_BYTES = 1024;
+export const FIRSTS = HEADER_WORDS + INNER_CAPACITY * 2;
+export const CHILDREN = FIRSTS + INNER_CAPACITY;
+export const COUNTS = CHILDREN + INNER_CAPACITY;
+
+/** Two neighbours have more than 37 of 50 slots filled, so a level has at most 1 / 18 of the nodes below it, plus one. */
+export const MAX_HEIGHT = 16;
+
+export const TREE_ROOT_FIELDS: readonly LayoutField[] = [
+  { at: COUNT, name: 'count', text: 'elements' },
+  { at: TOP, name: 'top', text: 'handle of the top node, 0 = empty' },
+  { at: HEIGHT, name: 'height', text: 'levels of inner nodes above the leaves' },
+  { at: FIRST_LEAF, name: 'first leaf', text: 'handle, 0 = empty' },
+  { at: LAST_LEAF, name: 'last leaf', text: 'handle, 0 = empty' },
+  { at: LEAVES, name: 'leaves', text: 'how many there are' },
+  { at: INNERS, name: 'inner nodes', text: 'how many there are' },
+];
+
+/** Orders elements with equal keys. The owner sets the probe before the call. */
+export interface TieBreak {
+  /** Returns a negative number if `entry` comes before the probe, 0 if it is the probed element, and a positive number if it comes after. */
+  compare(entry: number): number;
+}
+
+/** The base class of OrderedTree. It keeps the path of the last descent, which the next descent overwrites. */
+export class TreeNodes {
+  protected readonly arena: Arena;
+  protected readonly i32: Int32Array[];
+  protected readonly f64: Float64Array[];
+  private readonly tie: TieBreak;
+  /** The path of the last descent: inner nodes from the top, the child taken in each, their number, elements before the leaf. */
+  protected readonly pathNode = new Int32Array(MAX_HEIGHT);
+  protected readonly pathAt = new Int32Array(MAX_HEIGHT);
+  protected depth = 0;
+  protected before = 0;
+  /** The first element of a node, set by `readFirst`. */
+  private firstKey = Number.NaN;
+  private firstEntry = 0;
+
+  constructor(arena: Arena, tie: TieBreak) {
+    this.arena = arena;
+    this.i32 = arena.i32;
+    this.f64 = arena.f64;
+    this.tie = tie;
+  }
+
+  /** Descends to the leaf where (key, probe) is or would be, and sets the path. The tree is not empty. */
+  protected descend(root: number, key: number): number {
+    const { i32, f64, tie, pathNode, pathAt } = this;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    const height = r[rootAt + HEIGHT];
+    let node = r[rootAt + TOP];
+    let before = 0;
+    for (let depth = 0; depth < height; depth++) {
+      const words = i32[node >>> SEGMENT_SHIFT];
+      const at = (node & OFFSET_MASK) << 2;
+      const keys = f64[node >>> SEGMENT_SHIFT];
+      const keysAt = (at >> 1) + HEADER_F64;
+      // Find the last child whose first element is not after the probe, or else the first child.
+      let low = 1;
+      let high = words[at + FILLED];
+      while (low < high) {
+        const middle = (low + high) >>> 1;
+        const k = keys[keysAt + middle];
+        if (k < key || (k === key && tie.compare(words[at + FIRSTS + middle]) <= 0)) low = middle + 1;
+        else high = middle;
+      }
+      const child = low - 1;
+      for (let i = 0; i < child; i++) before += words[at + COUNTS + i];
+      pathNode[depth] = node;
+      pathAt[depth] = child;
+      node = words[at + CHILDREN + child];
+    }
+    this.depth = height;
+    this.before = before;
+    return node;
+  }
+
+  /** Descends to the leaf with the element of this rank, 0 … count - 1, and sets the path. */
+  protected descendToRank(root: number, rank: number): number {
+    const { i32, pathNode, pathAt } = this;
+    const r = i32[root >>> SEGMENT_SHIFT];
+    const rootAt = (root & OFFSET_MASK) << 2;
+    const height = r[rootAt + HEIGHT];
+    let node = r[rootAt + TOP];
+    let left = rank;
+    for (let depth = 0; depth < height; depth++) {
+      const words = i32[node >>> SEGMENT_SHIFT];
+      const at = (node & OFFSET_MASK) << 2;
+      let child = 0;
+      while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
+      pathNode[depth] = node;
+      pathAt[depth] = child;
+      node = words[at + CHILDREN + child];
+    }
+    this.depth = height;
+    this.before = rank - left;
+    return node;
+  }
+
+  /** Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too. */
+  protected indexIn(leaf: number, key: number, after: boolean): number {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    const keysAt = (at >> 1) + HEADER_F64;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
+    let low = 0;
+    let high = words[at + FILLED];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const k = keys[keysAt + middle];
+      let isBefore = k < key;
+      if (k === key) {
+        const order = this.tie.compare(words[entriesAt + middle]);
+        isBefore = order < 0 || (after && order === 0);
+      }
+      if (isBefore) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  protected isProbe(leaf: number, index: number, key: number): boolean {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    if (index >= words[at + FILLED] || this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index] !== key) return false;
+    return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
+  }
+
+  /** Adds `change` to the counts of the path. */
+  protected addToCounts(change: number): void {
+    const { arena, i32, pathNode, pathAt } = this;
+    for (let depth = 0; depth < this.depth; depth++) {
+      const node = pathNode[depth];
+      arena.willChange(node);
+      i32[node >>> SEGMENT_SHIFT][((node & OFFSET_MASK) << 2) + COUNTS + pathAt[depth]] += change;
+    }
+  }
+
+  /** Records the new first element of the path's child at `depth` in its node and, where necessary, in those above. */
+  protected setFirsts(depth: number, key: number, entry: number): void {
+    const { arena, i32, f64, pathNode, pathAt } = this;
+    for (; depth >= 0; depth--) {
+      const node = pathNode[depth];
+      const at = (node & OFFSET_MASK) << 2;
+      arena.willChange(node);
+      f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + pathAt[depth]] = key;
+      i32[node >>> SEGMENT_SHIFT][at + FIRSTS + pathAt[depth]] = entry;
+      if (pathAt[depth] !== 0) return;
+    }
+  }
+
+  protected readFirst(node: number, height: number): void {
+    const words = this.i32[node >>> SEGMENT_SHIFT];
+    const at = (node & OFFSET_MASK) << 2;
+    this.firstKey = this.f64[node >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64];
+    this.firstEntry = words[height === 0 ? at + HEADER_WORDS + words[at + CAPACITY] * 2 : at + FIRSTS];
+  }
+
+  protected newLeaf(capacity: number): number {
+    const leaf = this.arena.allocate((HEADER_WORDS + capacity * 3) * 4);
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    words[at + FILLED] = 0;
+    words[at + CAPACITY] = capacity;
+    words[at + PREVIOUS] = 0;
+    words[at + NEXT] = 0;
+    return leaf;
+  }
+
+  protected elementsOf(node: number, height: number): number {
+    const words = this.i32[node >>> SEGMENT_SHIFT];
+    const at = (node & OFFSET_MASK) << 2;
+    const filled = words[at + FILLED];
+    if (height === 0) return filled;
+    let sum = 0;
+    for (let i = 0; i < filled; i++) sum += words[at + COUNTS + i];
+    return sum;
+  }
+
+  /** Moves the children from slot `keep` on to the new node `sibling`. */
+  protected moveChildren(node: number, keep: number, sibling: number): void {
+    const words = this.i32[node >>> SEGMENT_SHIFT];
+    const at = (node & OFFSET_MASK) << 2;
+    this.i32[sibling >>> SEGMENT_SHIFT][((sibling & OFFSET_MASK) << 2) + FILLED] = 0;
+    this.appendChildren(node, keep, sibling);
+    words[at + FILLED] = keep;
+  }
+
+  protected appendChildren(node: number, from: number, to: number): void {
+    const words = this.i32[node >>> SEGMENT_SHIFT];
+    const at = (node & OFFSET_MASK) << 2;
+    const keys = this.f64[node >>> SEGMENT_SHIFT];
+    const toWords = this.i32[to >>> SEGMENT_SHIFT];
+    const toAt = (to & OFFSET_MASK) << 2;
+    const toKeys = this.f64[to >>> SEGMENT_SHIFT];
+    let slot = toWords[toAt + FILLED];
+    for (let i = from; i < words[at + FILLED]; i++, slot++) {
+      toKeys[(toAt >> 1) + HEADER_F64 + slot] = keys[(at >> 1) + HEADER_F64 + i];
+      toWords[toAt + FIRSTS + slot] = words[at + FIRSTS + i];
+      toWords[toAt + CHILDREN + slot] = words[at + CHILDREN + i];
+      toWords[toAt + COUNTS + slot] = words[at + COUNTS + i];
+    }
+    toWords[toAt + FILLED] = slot;
+  }
+
+  /** Inserts `child`, `height` levels above the leaves, into a node with a free slot. The caller has announced the change. */
+  protected putChild(node: number, slot: number, child: number, height: number): void {
+    const words = this.i32[node >>> SEGMENT_SHIFT];
+    const at = (node & OFFSET_MASK) << 2;
+    const keys = this.f64[node >>> SEGMENT_SHIFT];
+    const keysAt = (at >> 1) + HEADER_F64;
+    for (let i = words[at + FILLED]; i > slot; i--) {
+      keys[keysAt + i] = keys[keysAt + i - 1];
+      words[at + FIRSTS + i] = words[at + FIRSTS + i - 1];
+      words[at + CHILDREN + i] = words[at + CHILDREN + i - 1];
+      words[at + COUNTS + i] = words[at + COUNTS + i - 1];
+    }
+    this.readFirst(child, height);
+    keys[keysAt + slot] = this.firstKey;
+    words[at + FIRSTS + slot] = this.firstEntry;
+    words[at + CHILDREN + slot] = child;
+    words[at + COUNTS + slot] = this.elementsOf(child, height);
+    words[at + FILLED]++;
+  }
+
+  protected copyElements(from: number, start: number, end: number, to: number, toStart: number): void {
+    const words = this.i32[from >>> SEGMENT_SHIFT];
+    const at = (from & OFFSET_MASK) << 2;
+    const keys = this.f64[from >>> SEGMENT_SHIFT];
+    const keysAt = (at >> 1) + HEADER_F64;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
+    const toWords = this.i32[to >>> SEGMENT_SHIFT];
+    const toAt = (to & OFFSET_MASK) << 2;
+    const toKeys = this.f64[to >>> SEGMENT_SHIFT];
+    const toKeysAt = (toAt >> 1) + HEADER_F64 + toStart - start;
+    const toEntriesAt = toAt + HEADER_WORDS + toWords[toAt + CAPACITY] * 2 + toStart - start;
+    for (let i = start; i < end; i++) {
+      toKeys[toKeysAt + i] = keys[keysAt + i];
+      toWords[toEntriesAt + i] = words[entriesAt + i];
+    }
+  }
+
+  protected putElement(leaf: number, index: number, key: number, entry: number): void {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    const keysAt = (at >> 1) + HEADER_F64;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
+    this.arena.willChange(leaf);
+    for (let i = words[at + FILLED]; i > index; i--) {
+      keys[keysAt + i] = keys[keysAt + i - 1];
+      words[entriesAt + i] = words[entriesAt + i - 1];
+    }
+    keys[keysAt + index] = key;
+    words[entriesAt + index] = entry;
+    words[at + FILLED]++;
+  }
+
+  protected removeElement(leaf: number, index: number): number {
+    const words = this.i32[leaf >>> SEGMENT_SHIFT];
+    const at = (leaf & OFFSET_MASK) << 2;
+    const keys = this.f64[leaf >>> SEGMENT_SHIFT];
+    const keysAt = (at >> 1) + HEADER_F64;
+    const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
+    const entry = words[entriesAt + index];
+    this.arena.willChange(leaf);
+    const last = --words[at + FILLED];
+    for (let i = index; i < last; i++) {
+      keys[keysAt + i] = keys[keysAt + i + 1];
+      words[entriesAt + i] = words[entriesAt + i + 1];
+    }
+    return entry;
+  }
+
+  protected closeSlot(node: number, slot: number): void {
+    const words = this.i32[node >>> SEGMENT_SHIFT];
+    const at = (node & OFFSET_MASK) << 2;
+    const keys = this.f64[node >>> SEGMENT_SHIFT];
+    const keysAt = (at >> 1) + HEADER_F64;
+    this.arena.willChange(node);
+    const last = --words[at + FILLED];
+    for (let i = slot; i < last; i++) {
+      keys[keysAt + i] = keys[keysAt + i + 1];
+      words[at + FIRSTS + i] = words[at + FIRSTS + i + 1];
+      words[at + CHILDREN + i] = words[at + CHILDREN + i + 1];
+      words[at + COUNTS + i] = words[at + COUNTS + i + 1];
+    }
+  }
+
+  /** Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist. */
+  protected filledBoth(parent: number, slot: number): number {
+    const words = this.i32[parent >>> SEGMENT_SHIFT];
+    const at = (parent & OFFSET_MASK) << 2;
+    if (slot + 1 >= words[at + FILLED]) return Number.POSITIVE_INFINITY;
+    const left = words[at + CHILDREN + slot];
+    const right = words[at + CHILDREN + slot + 1];
+    return (
+      this.i32[left >>> SEGMENT_SHIFT][((left & OFFSET_MASK) << 2) + FILLED] +
+      this.i32[right >>> SEGMENT_SHIFT][((right & OFFSET_MASK) << 2) + FILLED]
+    );
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * Keeps records of keys whose durability rule is `none` out of the journal (rule "durability by key"). A record that names keys of both
+ * kinds is split where that is easy (DEL, MSET). Otherwise the values that its journalled keys have at the end of the command are recorded
+ * instead.
+ *
+ * Invariant 1: a record that reaches the journal neither names nor reads a key that is not journalled.
+ */
+
+import { Args } from '../../../resp/args.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { keyPositions } from '../spec/command-keys.ts';
+import type { RecordWriter } from './record-sink.ts';
+import { type RecordStart, recordValue } from './value-record.ts';
+import type { CommandInfo, CommandDirectory } from '../spec/command-info.ts';
+import type { Operation } from './operation.ts';
+
+const FIRST_BYTES = 4096;
+/** The record of a value has at most this many bytes besides key and value. */
+const RECORD_OVERHEAD_BYTES = 128;
+/** How many keys of a record are journalled. */
+const KEPT = { all: 0, nothing: 1, some: 2 } as const;
+
+/** A key whose value is recorded when the command has ended. */
+interface LateRecord {
+  ks: Keyspace;
+  db: number;
+  key: Buffer;
+}
+
+/** Returns true if entry `h` would be journalled in database `db`. Leaves its key in the registers of `ks`. */
+function isJournalled(ctx: Operation, ks: Keyspace, db: number, h: number): boolean {
+  ks.key(h);
+  return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
+}
+
+/** A RecordWriter in front of the journals. It copies the arguments, and decides when a record has its last one. */
+export class DurabilityFilter implements RecordWriter {
+  private readonly commands: CommandDirectory;
+  /** The journals. */
+  private readonly to: RecordStart;
+  private ctx!: Operation;
+  /** The record that the handler is writing. */
+  private readonly args = new Args();
+  private bytes = 0;
+  private missingArgs = 0;
+  private ks!: Keyspace;
+  private db = 0;
+  private keys = new Int32Array(64);
+  private late: LateRecord[] = [];
+
+  constructor(commands: CommandDirectory, to: RecordStart) {
+    this.commands = commands;
+    this.to = to;
+    this.args.buf = Buffer.alloc(FIRST_BYTES);
+  }
+
+  start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
+    if (this.missingArgs !== 0) throw new Error(`a record lacks ${this.missingArgs} arguments`);
+    this.ctx = ctx;
+    this.ks = ks;
+    this.db = db;
+    this.args.grow(argc);
+    this.args.count = 0;
+    this.bytes = 0;
+    this.missingArgs = argc;
+    return this;
+  }
+
+  arg(buf: Buffer, start: number, end: number): void {
+    const { args } = this;
+    const length = end - start;
+    if (this.bytes + length > args.buf.length) {
+      const larger = Buffer.alloc(2 * (this.bytes + length));
+      args.buf.copy(larger, 0, 0, this.bytes);
+      args.buf = larger;
+    }
+    buf.copy(args.buf, this.bytes, start, end);
+    args.starts[args.count] = this.bytes;
+    this.bytes += length;
+    args.ends[args.count++] = this.bytes;
+    if (--this.missingArgs === 0) this.complete();
+  }
+
+  argText(latin1: string): void {
+    this.arg(Buffer.from(latin1, 'latin1'), 0, latin1.length);
+  }
+
+  argNumber(n: number): void {
+    this.argText(String(n));
+  }
+
+  argBig(n: bigint): void {
+    this.argText(n.toString());
+  }
+
+  private complete(): void {
+    const { args, ks, db } = this;
+    const command = this.commands.lookupOwn(args);
+    const count = command === null ? 0 : this.keysOf(command, args);
+    const kept = this.keptOf(args, count, db);
+    if (kept === KEPT.all) {
+      const to = this.to.start(this.ctx, ks, db, args.count);
+      for (let i = 0; i < args.count; i++) to.arg(args.buf, args.starts[i], args.ends[i]);
+    } else if (kept === KEPT.some) {
+      const step = command!.spec.argumentsPerKey;
+      if (step === undefined) this.recordLater(ks, db, args, count);
+      else this.split(args, count, step);
+    }
+    if (args.buf.length > 2 ** 20) args.buf = Buffer.alloc(FIRST_BYTES);
+  }
+
+  private split(args: Args, count: number, step: number): void {
+    const { keys, db } = this;
+    const rules = this.ctx.rules!;
+    const kept: number[] = [];
+    for (let i = 0; i < count; i++) {
+      if (rules.isNone(db, args.buf, args.starts[keys[i]], args.ends[keys[i]])) continue;
+      for (let k = 0; k < step; k++) kept.push(keys[i] + k);
+    }
+    const to = this.to.start(this.ctx, this.ks, db, 1 + kept.length);
+    to.arg(args.buf, args.starts[0], args.ends[0]);
+    for (const i of kept) to.arg(args.buf, args.starts[i], args.ends[i]);
+  }
+
+  /** Returns true if the running command must not be its own record. Its journalled keys are then recorded later. */
+  replaces(ctx: Operation, command: CommandInfo): boolean {
+    this.ctx = ctx;
+    const { args, db } = ctx;
+    const ks = ctx.spaces[ctx.held[0]];
+    const { otherDatabase } = command.spec;
+    if (otherDatabase !== undefined) {
+      const target = otherDatabase.number(args);
+      if (target >= 0) return this.replacesMove(otherDatabase.key, args, ks, db, target);
+    }
+    const count = this.keysOf(command, args);
+    const kept = this.keptOf(args, count, db);
+    if (kept === KEPT.all) return false;
+    if (kept === KEPT.some) this.recordLater(ks, db, args, count);
+    return true;
+  }
+
+  /** Works like `replaces` for MOVE and COPY to another database. The value of the destination must be looked up and recorded there. */
+  private replacesMove(arg: number, args: Args, ks: Keyspace, db: number, target: number): boolean {
+    const isNone = (where: number, i: number): boolean =>
+      this.ctx.rules!.isNone(where, args.buf, args.starts[i], args.ends[i]);
+    const [from, to] = [isNone(db, 1), isNone(target, arg)];
+    if (!from && !to) return false;
+    if (!from) this.recordKeyLater(ks, db, args, 1);
+    if (!to) this.recordKeyLater(ks, target, args, arg);
+    return true;
+  }
+
+  /**
+   * Records two databases anew after SWAPDB has exchanged them. Their rules differ, so the journal lacks some of their keys and has others that it
+   * must not have.
+   */
+  recordDatabases(ctx: Operation, ks: Keyspace, a: number, b: number): void {
+    for (const db of [a, b]) {
+      this.to.start(ctx, ks, db, 1).argText('FLUSHDB');
+      if (db === 0 && ks.shard === 0) this.recordDefinitions(ctx, ks);
+      ks.forEach(db, (h) => {
+        if (!isJournalled(ctx, ks, db, h)) return;
+        const key = Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd));
+        recordValue(this.to, ctx, ks, db, ks.hashOf(h), key, 0, key.length);
+      });
+    }
+  }
+
+  /** The replay of FLUSHDB also removes the definitions, which SWAPDB has kept. */
+  private recordDefinitions(ctx: Operation, ks: Keyspace): void {
+    const store = ctx.scripting?.store;
+    store?.sync();
+    for (const { records } of store?.definitions.values() ?? []) {
+      for (const words of records) {
+        const to = this.to.start(ctx, ks, 0, words.length);
+        for (const word of words) to.argText(word);
+      }
+    }
+  }
+
+  /** Estimates the bytes that `recordDatabases` will write. Call it before the databases are exchanged. */
+  swapBytes(ctx: Operation, ks: Keyspace, a: number, b: number): number {
+    // A word of a record has more bytes around it than one of a stored definition.
+    let bytes = ks.shard === 0 ? 3 * (ctx.scripting?.store.definitionBytes ?? 0) : 0;
+    for (const db of [a, b]) {
+      ks.forEach(db, (h) => {
+        if (isJournalled(ctx, ks, db === a ? b : a, h)) bytes += ks.memoryOf(h, 0) + RECORD_OVERHEAD_BYTES;
+      });
+    }
+    return bytes;
+  }
+
+  endCommand(ctx: Operation): void {
+    if (this.late.length === 0) return;
+    const { late } = this;
+    this.late = [];
+    for (const { ks, db, key } of late)
+      recordValue(this.to, ctx, ks, db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+  }
+
+  private recordLater(ks: Keyspace, db: number, args: Args, count: number): void {
+    const { keys } = this;
+    const rules = this.ctx.rules!;
+    for (let i = 0; i < count; i++) {
+      const key = keys[i];
+      if (!rules.isNone(db, args.buf, args.starts[key], args.ends[key])) this.recordKeyLater(ks, db, args, key);
+    }
+  }
+
+  private recordKeyLater(ks: Keyspace, db: number, args: Args, arg: number): void {
+    const key = args.bytes(arg);
+    if (!this.late.some((one) => one.db === db && one.key.equals(key))) this.late.push({ ks, db, key });
+  }
+
+  private keysOf(command: CommandInfo, args: Args): number {
+    if (this.keys.length < args.count) this.keys = new Int32Array(2 * args.count);
+    return Math.max(keyPositions(command, args, this.keys), 0);
+  }
+
+  private keptOf(args: Args, count: number, db: number): number {
+    let none = 0;
+    for (let i = 0; i < count; i++) {
+      const key = this.keys[i];
+      if (this.ctx.rules!.isNone(db, args.buf, args.starts[key], args.ends[key])) none++;
+    }
+    if (none === 0) return KEPT.all;
+    return none === count ? KEPT.nothing : KEPT.some;
+  }
+}

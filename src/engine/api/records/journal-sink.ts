@@ -1,0 +1,121 @@
+/**
+ * Writes records to the journals of their shards. A record that concerns all shards is written to each journal, and means that shard there.
+ *
+ * Invariant 1: the records of an operation become visible together, after all of them are written (rule "closed records").
+ */
+import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { DurabilityFilter } from './durability-filter.ts';
+import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
+import { FanOut } from './records.ts';
+import type { CommandInfo, CommandDirectory } from '../spec/command-info.ts';
+import type { Operation } from './operation.ts';
+
+/** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */
+export class JournalSink extends RecordSink {
+  private readonly journals: readonly Journal[];
+  /** Journals that have records of this operation; the first `openCount`. */
+  private readonly open: Journal[] = [];
+  private openCount = 0;
+  private readonly filter: DurabilityFilter;
+  private readonly fanOut = new FanOut();
+
+  constructor(journals: readonly Journal[], commands: CommandDirectory) {
+    super();
+    this.journals = journals;
+    this.filter = new DurabilityFilter(commands, { start: (ctx, ks, db, argc) => this.append(ctx, ks, db, argc) });
+  }
+
+  override wants(shard: number): boolean {
+    return this.journals[shard].enabled;
+  }
+
+  override start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
+    return ctx.rules?.hasNone ? this.filter.start(ctx, ks, db, argc) : this.append(ctx, ks, db, argc);
+  }
+
+  /** Writes to the journal without checking durability rules. */
+  private append(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
+    const journal = this.journals[ks.shard];
+    this.openJournal(ctx, journal);
+    journal.command(db, argc);
+    return journal;
+  }
+
+  override startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
+    this.fanOut.clear();
+    for (const ks of ctx.spaces)
+      if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
+    return this.fanOut.writer;
+  }
+
+  override takeCommand(ctx: Operation, command: CommandInfo): void {
+    const { args, db } = ctx;
+    if (ctx.rules?.hasNone && this.filter.replaces(ctx, command)) return;
+    const journal = this.journals[ctx.held[0]];
+    this.openJournal(ctx, journal);
+    if (args.frameStart >= 0) {
+      journal.verbatim(db, args.buf, args.frameStart, args.frameEnd);
+      return;
+    }
+    journal.command(db, args.count);
+    writeCommand(journal, command, args);
+  }
+
+  override hasCapacityForSwap(ctx: Operation, ks: Keyspace, a: number, b: number): boolean {
+    return !ctx.rules?.separates(a, b) || this.hasCapacity(ks.shard, this.filter.swapBytes(ctx, ks, a, b), true);
+  }
+
+  override swapped(ctx: Operation, ks: Keyspace, a: number, b: number): void {
+    if (ctx.rules?.separates(a, b)) this.filter.recordDatabases(ctx, ks, a, b);
+  }
+
+  override endCommand(ctx: Operation): void {
+    this.filter.endCommand(ctx);
+  }
+
+  private openJournal(ctx: Operation, journal: Journal): void {
+    for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
+    this.open[this.openCount++] = journal;
+    journal.begin(ctx.monotonicMs);
+    if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsKeeper) journal.transactionOpen();
+  }
+
+  override publish(ctx: Operation): boolean {
+    const count = this.openCount;
+    if (count === 0) return false;
+    this.openCount = 0;
+    if (ctx.changes === null) publishTransaction(this.open, count);
+    else ctx.changes.publish(this.open, count, ctx.rules?.hasAlways === true);
+    return true;
+  }
+
+  override discard(): void {
+    this.openCount = 0;
+  }
+
+  override isBehind(shard: number, nowMs: number): boolean {
+    const journal = this.journals[shard];
+    return journal.enabled && (journal.backlogFull() || journal.syncLate(nowMs));
+  }
+
+  override catchUp(shard: number): void {
+    const journal = this.journals[shard];
+    if (journal.enabled && journal.backlogFull()) journal.drain();
+  }
+
+  override prepare(shard: number, start: number, end: number): void {
+    if (this.wants(shard)) this.journals[shard].touchPages(start, end);
+  }
+
+  override hasCapacity(shard: number, bytes: number, isEstimate: boolean): boolean {
+    const journal = this.journals[shard];
+    return !journal.enabled || journal.reserve(this.stagedBytes(journal) + bytes, isEstimate);
+  }
+
+  /** Returns the unpublished bytes of this operation, which Journal.reserve does not count. */
+  private stagedBytes(journal: Journal): number {
+    for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return journal.end() - journal.head();
+    return 0;
+  }
+}

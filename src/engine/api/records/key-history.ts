@@ -1,0 +1,182 @@
+/**
+ * The history of a key: a stream in its slot, with an entry for each change. The id is the time of the change, and the fields tell what the
+ * key was before it. So the value at a moment is in the first entry behind that moment, or in the key itself.
+ *
+ *   type      as TYPE replies; `unknown`: the value was too large to keep
+ *   value     a string, or what DUMP replies
+ *   expires   as PEXPIRETIME replies
+ *
+ * The stream is ordinary data: its records are part of the operation that changes the key.
+ */
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { Args } from '../../../resp/args.ts';
+import { typeName } from '../../../storage/keyspace/data-type-table.ts';
+import { EXACT_DIALECT } from '../../../storage/keyspace/rdb/dialects.ts';
+import { MAX_KEY_BYTES, NO_EXPIRY, TYPE_STREAM, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import { STREAM_EVENT } from '../../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { historyKey } from '../../../storage/keyspace/own-keys.ts';
+import { RDB_VERSION } from '../../../storage/keyspace/rdb/rdb-types.ts';
+import { RdbValueWriter } from '../../../storage/keyspace/rdb/rdb-value-writer.ts';
+import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
+import { StreamId } from '../../../storage/types/streams/stream-id.ts';
+import { STREAM_LAST_ID, TRIM } from '../../../storage/types/streams/stream-value.ts';
+import type { RecordingOperation } from './records.ts';
+import type { Operation } from './operation.ts';
+
+/** Each change copies the whole value under the latch. Larger values are not kept. */
+const MAX_BYTES = 1 << 20;
+const MAX_ELEMENTS = 10_000;
+const ELEMENTS_PER_STEP = 16;
+const SLACK_BYTES = 512 * 1024;
+const FIELDS = 3;
+/** Histories begin anew when the clock is set back by more. A smaller step blurs their times, as a failover between two clocks does. */
+export const MAX_HISTORY_BLUR_MS = 5000;
+
+/** What a key was before a change. `value` is latin1. */
+export interface OldValue {
+  readonly type: string;
+  readonly value: string;
+  readonly expires: number;
+}
+export const NO_KEY: OldValue = { type: 'none', value: '', expires: -2 };
+export const NOT_KEPT: OldValue = { type: 'unknown', value: '', expires: NO_EXPIRY };
+
+export interface HistoryEntry {
+  readonly ks: Keyspace;
+  readonly db: number;
+  /** The key of the stream. */
+  readonly name: Buffer;
+  readonly keepMs: number;
+  readonly old: OldValue;
+}
+
+const id = new StreamId();
+const otherId = new StreamId();
+/** The histories have their own writers, not those of rdb-payload.ts: a key can expire in a command that is using a payload. */
+const writers = new WeakMap<Keyspace, RdbValueWriter>();
+
+/** Returns the value of entry `h`, or NO_KEY if `h` is 0. Changes no register of the keyspace. */
+export function oldValueOf(ks: Keyspace, h: number): OldValue {
+  if (h === 0) return NO_KEY;
+  if (!writers.has(ks)) writers.set(ks, new RdbValueWriter(new LiveView(ks.arena), new RdbWriter()));
+  const writer = writers.get(ks)!;
+  writer.entry(h);
+  const bytes = writer.type === TYPE_STRING ? writer.stringBytes() : payload(ks, writer);
+  if (bytes === null || bytes.length > MAX_BYTES) return NOT_KEPT;
+  return { type: typeName(writer.type), value: bytes.toString('latin1'), expires: writer.expiry };
+}
+
+function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
+  if (ks.values.kind(writer.type).count(writer.word, writer.encoding) > MAX_ELEMENTS) return null;
+  const { out } = writer;
+  out.clear();
+  out.packs = false;
+  writer.dialect = EXACT_DIALECT;
+  writer.writeType();
+  writer.begin();
+  while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return null;
+  out.sealPayload(0, RDB_VERSION);
+  return out.buf.subarray(0, out.pos);
+}
+
+/** Returns the fields of the entry, or null if the shard or the journal has no space for them. */
+function fieldsOf(ctx: RecordingOperation, { ks, name }: HistoryEntry, root: number, old: OldValue): Args | null {
+  const fields = Args.of('type', old.type, 'value', old.value, 'expires', String(old.expires));
+  const bytes = ks.values.streams.growthBytes(root, FIELDS, fields.buf.length) + 2 * name.length + SLACK_BYTES;
+  return ks.reserve(bytes) && ctx.records.hasCapacity(ks.shard, bytes, true) ? fields : null;
+}
+
+/** Adds an entry, and removes those that are too old. The stream expires with its last entry. */
+export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void {
+  const { ks, db, name, keepMs } = entry;
+  const { streams } = ks.values;
+  const hash = ks.hasher.hash(name, 0, name.length);
+  let h = ks.find(db, hash, name, 0, name.length);
+  if (name.length > MAX_KEY_BYTES || (h !== 0 && ks.typeOf(h) !== TYPE_STREAM)) return;
+  if (h !== 0 && isOutdated(ctx, ks, h)) {
+    removeHistory(ctx, entry, h);
+    h = 0;
+  }
+  let root = h === 0 ? 0 : ks.structure(h);
+  const fields = fieldsOf(ctx, entry, root, entry.old) ?? fieldsOf(ctx, entry, root, NOT_KEPT);
+  if (fields === null || !chooseId(ks, root, ctx.nowMs)) return;
+  ks.accounts.charge(db, name, 0, name.length);
+  root ||= streams.create();
+  streams.add(root, id, fields, 0, FIELDS, fields.buf.length);
+  otherId.setMs(Math.max(ctx.nowMs - keepMs, 0));
+  streams.trim(root, TRIM.minId, 0, otherId, false, 0);
+  const expiry = ctx.nowMs + keepMs;
+  if (h === 0) h = ks.createStructure(db, hash, name, 0, name.length, TYPE_STREAM, root, 0, expiry, 0);
+  else h = ks.setExpiry(db, h, expiry);
+  record(ctx, entry, h, fields);
+  ctx.signalKeyEvent(ks, db, name, 0, name.length, STREAM_EVENT.xadd);
+}
+
+/** Returns true if the history in entry `h` was written before the shard's time was set back, at a time that has not come again yet. */
+function isOutdated(ctx: Operation, ks: Keyspace, h: number): boolean {
+  const f64 = ctx.headerTimes[ks.shard];
+  if (f64[SHARD_F64.setBackToMs] === 0) return false;
+  ks.values.streams.loadId(ks.structure(h), STREAM_LAST_ID, otherId);
+  id.setMs(f64[SHARD_F64.newestMs] + MAX_HISTORY_BLUR_MS);
+  return otherId.compare(id) > 0;
+}
+
+function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: number): void {
+  const removal = ctx.recordOnEntry(ks, db, h, 2);
+  removal.argText('DEL');
+  removal.arg(name, 0, name.length);
+  ks.remove(db, h);
+}
+
+/** Sets `id` for the next entry. Returns false if a client has used up the ids. */
+function chooseId(ks: Keyspace, root: number, nowMs: number): boolean {
+  id.setMs(nowMs);
+  if (root === 0) return true;
+  ks.values.streams.loadId(root, STREAM_LAST_ID, otherId);
+  if (id.compare(otherId) > 0) return true;
+  id.copy(otherId);
+  return id.increment();
+}
+
+function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: number, fields: Args): void {
+  const add = ctx.recordOnEntry(ks, db, h, 5 + fields.count);
+  add.argText('XADD');
+  add.arg(name, 0, name.length);
+  for (const word of ['MINID', otherId.toString(), id.toString()]) add.argText(word);
+  for (let i = 0; i < fields.count; i++) add.arg(fields.buf, fields.starts[i], fields.ends[i]);
+  const expire = ctx.recordOnEntry(ks, db, h, 3);
+  expire.argText('PEXPIREAT');
+  expire.arg(name, 0, name.length);
+  expire.argNumber(ks.expiryOf(h));
+}
+
+/** Returns what a key was at the end of millisecond `atMs`, or null if it has not changed since. */
+export function valueInHistory(
+  ctx: Operation,
+  ks: Keyspace,
+  db: number,
+  key: Buffer,
+  atMs: number,
+): OldValue | null {
+  const name = historyKey(key, 0, key.length);
+  if (name.length > MAX_KEY_BYTES) return NOT_KEPT;
+  const h = ks.find(db, ks.hasher.hash(name, 0, name.length), name, 0, name.length);
+  if (h === 0) return null;
+  if (ks.typeOf(h) !== TYPE_STREAM) return NOT_KEPT;
+  if (isOutdated(ctx, ks, h)) return null;
+  const { streams } = ks.values;
+  const { cursor } = streams;
+  id.setMs(atMs + 1);
+  otherId.setMax();
+  cursor.begin(streams.nodesOf(ks.structure(h)), id, otherId, false);
+  if (!cursor.next()) return null;
+  if (cursor.fields !== FIELDS) return NOT_KEPT;
+  const [type, value, expires] = Array.from({ length: FIELDS }, () => {
+    cursor.readName();
+    const element = cursor.readValue();
+    return element.isInteger ? element.integerText() : element.buf.toString('latin1', element.vStart, element.vEnd);
+  });
+  return /^(-[12]|\d{1,19})$/.test(expires) ? { type, value, expires: Number(expires) } : NOT_KEPT;
+}

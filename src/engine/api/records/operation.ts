@@ -1,0 +1,48 @@
+/**
+ * The running operation, as the parts that CommandContext is made of see it. CommandContext implements it, and
+ * describes the members. It is valid only while the latches of `held` are taken.
+ */
+import type { Args } from '../../../resp/args.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { ReadTracking } from '../../pubsub/read-tracking.ts';
+import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
+import type { DurabilityRules } from '../rules/durability-rules.ts';
+import type { KeyChanges } from './key-changes.ts';
+
+export interface Operation {
+  // ---- its shards
+  readonly spaces: readonly Keyspace[];
+  readonly held: Int32Array;
+  readonly heldCount: number;
+  readonly headerTimes: readonly Float64Array[];
+  mayUse(shard: number): boolean;
+  leads(shard: number): boolean;
+
+  // ---- its time
+  readonly nowMs: number;
+  readonly monotonicMs: number;
+
+  // ---- the running command and its keys
+  readonly args: Args;
+  readonly db: number;
+  readonly hashes: Int32Array;
+  readonly shardOfArg: Int32Array;
+  ks: Keyspace;
+  readonly writes: boolean;
+  readonly isBatch: boolean;
+  readonly isRecord: boolean;
+  readonly mayBlock: boolean;
+  readonly servesWaiter: boolean;
+  owesHistory: boolean;
+  isExpired(ks: Keyspace, h: number): boolean;
+  isHidden(ks: Keyspace, h: number): boolean;
+
+  // ---- its surroundings
+  readonly process: Int32Array | null;
+  readonly counters: Float64Array;
+  readonly listening: number;
+  readonly rules: DurabilityRules | null;
+  readonly changes: KeyChanges | null;
+  readonly reads: ReadTracking | null;
+  readonly scripting: ScriptRuntime | null;
+}

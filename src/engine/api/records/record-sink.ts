@@ -1,0 +1,88 @@
+/**
+ * A record is a change, written as a command that makes the same change in every replay. All sinks get the same records. The journals are
+ * one sink, the replication stream is another.
+ *
+ *   handler ─► CommandContext: an effect, or the command itself ─► Records ─┬─► JournalSink ─► journals of the shards
+ *                                                                           └─► other sinks
+ *
+ * To add a sink, extend RecordSink and add it to `recordSinks` (src/engine/dispatch/create-worker.ts); see README.md.
+ *
+ * Invariant 1: a sink gets the records of a shard in the order of execution, under the latch of that shard.
+ * Invariant 2: after the first record of an operation, a sink gets only records of this operation until `publish` or `discard`.
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
+import type { Operation } from './operation.ts';
+
+/** Gets the arguments of one record, in order. It must copy the bytes. */
+export interface RecordWriter {
+  arg(buf: Buffer, start: number, end: number): void;
+  argText(latin1: string): void;
+  argNumber(n: number): void;
+  argBig(n: bigint): void;
+}
+
+/** Ignores the arguments of a record. */
+export const NO_WRITER: RecordWriter = { arg() {}, argText() {}, argNumber() {}, argBig() {} };
+
+/** Receives the records of each operation under its latches, and publishes or discards them together. */
+export abstract class RecordSink {
+  /** Starts a record on keys of `ks` in database `db`. The caller writes exactly `argc` arguments. */
+  abstract start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
+
+  /** Publishes the records as one transaction when the operation ends. Returns true if the reply must wait for the journals of its shards. */
+  abstract publish(ctx: Operation): boolean;
+
+  /** Drops the records of an operation that was undone, such as a script that starts again. */
+  abstract discard(): void;
+
+  /** Returns true if this sink wants records of this shard. If not, none of the methods below that start or take records is called for it. */
+  wants(_shard: number): boolean {
+    return true;
+  }
+
+  /** Works like `start` for one record that applies to every shard, such as FLUSHALL. The operation holds all latches. */
+  startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
+    return this.wants(0) ? this.start(ctx, ctx.spaces[0], db, argc) : NO_WRITER;
+  }
+
+  /** Takes the running command as its own record. It uses one shard, and does the same in every replay. */
+  takeCommand(ctx: Operation, command: CommandInfo): void {
+    writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
+  }
+
+  /** Returns true if what `swapped` will record for this shard fits. It is called before SWAPDB changes anything. */
+  hasCapacityForSwap(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): boolean {
+    return true;
+  }
+
+  /** Runs when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
+  swapped(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): void {}
+
+  /** Runs when a command has ended, but only while durability rules exist. The operation may have more commands. */
+  endCommand(_ctx: Operation): void {}
+
+  /** Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches. The time is monotonic. */
+  isBehind(_shard: number, _nowMs: number): boolean {
+    return false;
+  }
+
+  /** Lets the sink reduce its backlog on this thread. It is called without latches, before a command waits for `isBehind`. */
+  catchUp(_shard: number): void {}
+
+  /** Lets the sink get the memory for bytes [start, end) of a long record that will come later. The latch is held. */
+  prepare(_shard: number, _start: number, _end: number): void {}
+
+  /** Returns true if records of `bytes` bytes fit. It is called before a command's first change. With `isEstimate` the records may become longer. */
+  hasCapacity(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
+    return true;
+  }
+}
+
+/** Writes a command with its original name, because clients may have used another (rename-command). */
+export function writeCommand(to: RecordWriter, command: CommandInfo, args: Args): void {
+  to.arg(command.ownName, 0, command.ownName.length);
+  for (let i = 1; i < args.count; i++) to.arg(args.buf, args.starts[i], args.ends[i]);
+}

@@ -1,0 +1,146 @@
+/** Sends each record to all sinks that want it (record-sink.ts). Without sinks nothing is written. */
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
+import type { StreamSink } from './stream-sink.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
+import type { Operation } from './operation.ts';
+import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
+
+/** Writes the same record to several writers. */
+export class FanOut implements RecordWriter {
+  private readonly writers: RecordWriter[] = [];
+
+  clear(): void {
+    this.writers.length = 0;
+  }
+
+  add(writer: RecordWriter): void {
+    if (writer !== NO_WRITER) this.writers.push(writer);
+  }
+
+  /** The writer to use: the only one itself, which is faster, or this object for several. */
+  get writer(): RecordWriter {
+    const { writers } = this;
+    return writers.length > 1 ? this : (writers[0] ?? NO_WRITER);
+  }
+
+  arg(buf: Buffer, start: number, end: number): void {
+    for (const writer of this.writers) writer.arg(buf, start, end);
+  }
+
+  argText(latin1: string): void {
+    for (const writer of this.writers) writer.argText(latin1);
+  }
+
+  argNumber(n: number): void {
+    for (const writer of this.writers) writer.argNumber(n);
+  }
+
+  argBig(n: bigint): void {
+    for (const writer of this.writers) writer.argBig(n);
+  }
+}
+
+/** The sinks of one CommandContext. The methods are those of RecordSink. */
+export class Records {
+  readonly stream: StreamSink | null;
+  private sinks: readonly RecordSink[];
+  private readonly withoutStream: readonly RecordSink[];
+  private readonly withStream: readonly RecordSink[];
+  private readonly fanOut = new FanOut();
+
+  /** `stream` gets records only while there are replicas. */
+  constructor(sinks: readonly RecordSink[], stream: StreamSink | null = null) {
+    this.stream = stream;
+    this.sinks = this.withoutStream = sinks;
+    this.withStream = stream === null ? sinks : [...sinks, stream];
+  }
+
+  /** Adds or removes the stream as a sink. `isStreaming` is true if there are replicas. Call it only between operations. */
+  follow(isStreaming: boolean): void {
+    this.sinks = isStreaming ? this.withStream : this.withoutStream;
+  }
+
+  /** The running operation writes to the replication stream. */
+  get isStreaming(): boolean {
+    return this.sinks !== this.withoutStream;
+  }
+
+  /** Returns true if some sink records changes of this shard. */
+  isWanted(shard: number): boolean {
+    for (const sink of this.sinks) if (sink.wants(shard)) return true;
+    return false;
+  }
+
+  start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
+    const { sinks, fanOut } = this;
+    if (sinks.length === 1) return sinks[0].wants(ks.shard) ? sinks[0].start(ctx, ks, db, argc) : NO_WRITER;
+    fanOut.clear();
+    for (const sink of sinks) if (sink.wants(ks.shard)) fanOut.add(sink.start(ctx, ks, db, argc));
+    return fanOut.writer;
+  }
+
+  startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
+    this.fanOut.clear();
+    for (const sink of this.sinks) this.fanOut.add(sink.startForAll(ctx, db, argc));
+    return this.fanOut.writer;
+  }
+
+  takeCommand(ctx: Operation, command: CommandInfo): void {
+    const shard = ctx.held[0];
+    for (const sink of this.sinks) {
+      if (!sink.wants(shard)) continue;
+      if (ctx.heldCount !== 1 || ctx.servesWaiter)
+        throw new Error(`${command.fullName} changed something without naming its effects`);
+      sink.takeCommand(ctx, command);
+    }
+  }
+
+  hasCapacityForSwap(ctx: Operation, ks: Keyspace, a: number, b: number): boolean {
+    return this.sinks.every((sink) => !sink.wants(ks.shard) || sink.hasCapacityForSwap(ctx, ks, a, b));
+  }
+
+  swapped(ctx: Operation, ks: Keyspace, a: number, b: number): void {
+    for (const sink of this.sinks) if (sink.wants(ks.shard)) sink.swapped(ctx, ks, a, b);
+  }
+
+  endCommand(ctx: Operation): void {
+    for (const sink of this.sinks) sink.endCommand(ctx);
+  }
+
+  publish(ctx: Operation): boolean {
+    let isRecorded = false;
+    for (const sink of this.sinks) isRecorded = sink.publish(ctx) || isRecorded;
+    return isRecorded;
+  }
+
+  discard(): void {
+    for (const sink of this.sinks) sink.discard();
+  }
+
+  isBehind(shard: number, nowMs: number): boolean {
+    for (const sink of this.sinks) if (sink.isBehind(shard, nowMs)) return true;
+    return false;
+  }
+
+  catchUp(shard: number): void {
+    for (const sink of this.sinks) sink.catchUp(shard);
+  }
+
+  /** Prepares all sinks, including the stream of a replica: that takes no records, but gets the master's command. */
+  prepare(shard: number, start: number, end: number): void {
+    for (const sink of this.withStream) sink.prepare(shard, start, end);
+  }
+
+  hasCapacity(shard: number, bytes: number, isEstimate: boolean): boolean {
+    for (const sink of this.sinks) if (!sink.hasCapacity(shard, bytes, isEstimate)) return false;
+    return true;
+  }
+}
+
+/** An operation in which the server changes keys by its own decision: expiry, histories. CommandContext implements it. */
+export interface RecordingOperation extends Operation {
+  readonly records: Records;
+  recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter;
+  signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void;
+}

@@ -1,0 +1,81 @@
+/** Records on their way to the replication stream. */
+
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+
+const LINE_END = Buffer.from('\r\n');
+const FIRST_BYTES = 16 * 1024;
+/** After an operation with more records, their list is freed. */
+const KEPT_RECORDS = 1024;
+
+/**
+ * The records of the running operation, as frames one after the other, before they go to the replication stream. They
+ * are numbered from 0, until `clear`.
+ */
+export class StagedRecords {
+  readonly out = new ReplyWriter(FIRST_BYTES);
+  count = 0;
+  /** How many of the records are wrapped (wrapped-records.ts). */
+  wrapped = 0;
+  private databases: number[] = [];
+  private starts: number[] = [];
+  /** Bytes that are not copied, and where they belong in `out`. */
+  private borrowed: { at: number; bytes: Buffer }[] = [];
+
+  /** Begins a record. The caller writes its frame. */
+  start(db: number): ReplyWriter {
+    this.databases[this.count] = db;
+    this.starts[this.count++] = this.out.pos;
+    return this.out;
+  }
+
+  /** Adds an argument without copying it. It must not change, and its record cannot be read from `out`. */
+  borrow(bytes: Buffer): void {
+    const { out } = this;
+    const header = Buffer.from(`$${bytes.length}\r\n`);
+    out.raw(header, 0, header.length);
+    this.borrowed.push({ at: out.pos, bytes });
+    out.raw(LINE_END, 0, LINE_END.length);
+  }
+
+  putInto(log: StreamLog, record: number): void {
+    const { out, borrowed } = this;
+    const end = this.startOf(record + 1);
+    let start = this.startOf(record);
+    for (let i = 0; i < borrowed.length; i++) {
+      const { at, bytes } = borrowed[i];
+      if (at < start || at >= end) continue;
+      log.put(out.buf, start, at);
+      log.put(bytes, 0, bytes.length);
+      start = at;
+    }
+    log.put(out.buf, start, end);
+  }
+
+  databaseOf(record: number): number {
+    return this.databases[record];
+  }
+
+  /** Returns where a record begins in `out`, or for `count`, where the last one ends. */
+  startOf(record: number): number {
+    return record < this.count ? this.starts[record] : this.out.pos;
+  }
+
+  /** Removes the last record, and returns a copy of its frame. */
+  pop(): Buffer {
+    const start = this.starts[--this.count];
+    const frame = Buffer.from(this.out.buf.subarray(start, this.out.pos));
+    this.out.rewind(start);
+    return frame;
+  }
+
+  clear(): void {
+    if (this.count > KEPT_RECORDS) {
+      this.databases = [];
+      this.starts = [];
+    }
+    if (this.borrowed.length > 0) this.borrowed = [];
+    this.count = this.wrapped = 0;
+    this.out.rewind(0);
+  }
+}

@@ -1,0 +1,155 @@
+/** Writes the records of each operation to the replication stream, as a transaction if there are several. */
+
+import type { Args } from '../../../resp/args.ts';
+import { isLasting } from '../../../resp/lasting-buffers.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { isStockPayload, mayBeForeign, putInDialect } from './dialect-records.ts';
+import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
+import { StagedRecords } from './staged-records.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
+import type { Operation } from './operation.ts';
+
+const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
+const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
+/** A longer argument goes to the stream from its own buffer, if possible. */
+const COPIED_BYTES = 2 ** 20;
+
+/** Stages the records of an operation in the dialect of the stream, and appends them to the replication stream at `publish`. */
+export class StreamSink extends RecordSink implements RecordWriter {
+  /** A script has turned replication off for its next commands (redis.set_repl). */
+  isMuted = false;
+  private readonly log: StreamLog;
+  private readonly staged = new StagedRecords();
+  /** The command that is the only record of its operation. Its frame goes to the stream without a staged copy. */
+  private only: Args | null = null;
+  // These fields describe the record that is being written.
+  private ks: Keyspace | null = null;
+  private name = '';
+  private argc = 0;
+  private written = 0;
+  private mayBeForeign = false;
+
+  constructor(log: StreamLog) {
+    super();
+    this.log = log;
+  }
+
+  /** Returns false while it is muted, and on a replica, which passes on what its master has sent and not its own records. */
+  override wants(): boolean {
+    return !this.isMuted && !this.log.follows;
+  }
+
+  override start(_ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
+    this.staged.start(db).array(argc);
+    this.ks = ks;
+    this.name = '';
+    this.argc = argc;
+    this.written = 0;
+    this.mayBeForeign = false;
+    return this;
+  }
+
+  override takeCommand(ctx: Operation, command: CommandInfo): void {
+    const { args, db } = ctx;
+    const isForeign = command.fullName === 'xnack' || command.spec.isWrapped === true;
+    if (isForeign || args.frameStart < 0) {
+      this.start(ctx, ctx.ks, db, args.count);
+      this.mayBeForeign = isForeign;
+      writeCommand(this, command, args);
+      return;
+    }
+    // EXEC and scripts, where no command may block, reuse their arguments before they publish.
+    if (ctx.mayBlock && this.staged.count === 0 && !ctx.owesHistory) this.only = args;
+    else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
+  }
+
+  /** Stages a record that concerns no key, such as PUBLISH: `name`, and the arguments from `first` on. */
+  takeKeyless(db: number, name: string, args: Args, first: number): void {
+    const out = this.staged.start(db);
+    out.array(1 + args.count - first);
+    out.bulkText(name);
+    for (let i = first; i < args.count; i++) out.bulk(args.buf, args.starts[i], args.ends[i]);
+  }
+
+  /** Appends the records to the stream. It always returns false, because replicas do not delay replies. */
+  override publish(ctx: Operation): false {
+    const { log, only } = this;
+    if (only === null && this.staged.count === 0) {
+      if (log.follows) log.putOwed();
+      return false;
+    }
+    log.begin();
+    if (only !== null) {
+      log.select(ctx.db);
+      log.put(only.buf, only.frameStart, only.frameEnd);
+    } else if (log.isRecording) {
+      // Keys that a read or the maintenance has found expired have nothing to do with each other.
+      this.putStaged(this.staged.count > 1 && (ctx.writes || ctx.isBatch));
+    }
+    log.commit();
+    this.discard();
+    return false;
+  }
+
+  private putStaged(isTransaction: boolean): void {
+    const { log, staged } = this;
+    if (staged.wrapped > 0) log.markWrapped(staged.wrapped);
+    log.select(staged.databaseOf(0));
+    if (isTransaction) log.put(MULTI, 0, MULTI.length);
+    for (let i = 0; i < staged.count; i++) {
+      log.select(staged.databaseOf(i));
+      staged.putInto(log, i);
+    }
+    if (isTransaction) log.put(EXEC, 0, EXEC.length);
+  }
+
+  override discard(): void {
+    this.only = null;
+    if (this.staged.count > 0) this.staged.clear();
+  }
+
+  override prepare(_shard: number, start: number, end: number): void {
+    this.log.touchPages(start, end);
+  }
+
+  override isBehind(): boolean {
+    return this.log.holdsWrites;
+  }
+
+  // ---- RecordWriter
+
+  arg(buf: Buffer, start: number, end: number): void {
+    if (end - start > COPIED_BYTES && this.mayBorrow(buf, start)) this.staged.borrow(buf.subarray(start, end));
+    else this.staged.out.bulk(buf, start, end);
+    this.endArgument();
+  }
+
+  /** Returns true if an argument need not be copied. A record that may need another form is read again, so all its bytes must be staged. */
+  private mayBorrow(buf: Buffer, start: number): boolean {
+    if (this.mayBeForeign && isStockPayload(this.name, this.written, buf[start])) this.mayBeForeign = false;
+    return !this.mayBeForeign && isLasting(buf);
+  }
+
+  argText(latin1: string): void {
+    if (this.written === 0) {
+      this.name = latin1;
+      this.mayBeForeign = mayBeForeign(latin1);
+    }
+    this.staged.out.bulkText(latin1);
+    this.endArgument();
+  }
+
+  argNumber(n: number): void {
+    this.staged.out.bulkNumber(n);
+    this.endArgument();
+  }
+
+  argBig(n: bigint): void {
+    this.argText(String(n));
+  }
+
+  private endArgument(): void {
+    if (++this.written === this.argc && this.mayBeForeign) putInDialect(this.staged, this.ks!, this.log.dialect);
+  }
+}

@@ -1,0 +1,31 @@
+/**
+ * Protects against web pages that make a browser send an HTTP request with commands in its body to a port of the browser's machine. The
+ * first lines of the request end the connection, before any command in the body runs.
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import { REPLY_MODE } from './reply-mode.ts';
+import type { Session } from './session.ts';
+
+/** Browsers send a line `Host:` before the body, with every method. */
+export const HTTP_WORDS: readonly string[] = ['post', 'host:'];
+const LOG_PAUSE_MS = 60_000;
+
+let quietUntilMs = 0;
+
+/** Returns true if this "command" is a line of an HTTP request. */
+export function isHttpRequest(args: Args): boolean {
+  return HTTP_WORDS.some((word) => args.equalsIgnoreCase(0, word));
+}
+
+/** Closes the connection without a reply. No further command of it runs. */
+export function turnAway(session: Session): void {
+  session.closeAfterReply = true;
+  session.replyMode = REPLY_MODE.off;
+  if (session.nowMs < quietUntilMs) return;
+  quietUntilMs = session.nowMs + LOG_PAUSE_MS;
+  session.server.control.log(
+    `Possible SECURITY ATTACK detected: a client sent POST or Host:, as web browsers do. A web page may be trying to run commands here. ` +
+      `The connection from ${session.addr} was closed.`,
+  );
+}

@@ -1,0 +1,225 @@
+/** Decides whether a user may run a command with given arguments. */
+
+import { type Args, MAX_TEXT_BYTES } from '../../../resp/args.ts';
+import { parseInteger } from '../../../resp/numbers.ts';
+import { CATEGORIES } from '../../acl/categories.ts';
+import { CommandCatalog } from '../../acl/command-catalog.ts';
+import type { DatabaseSet } from '../../acl/database-set.ts';
+import { KEY_USE, type Selector } from '../../acl/selector.ts';
+import type { User } from '../../acl/user.ts';
+import { TOPIC } from '../../pubsub/subscription-registry.ts';
+import { INVALID_KEYS, keysWithSpecs, specPositions } from '../spec/command-keys.ts';
+import type { Session } from './session.ts';
+import { FLAG, type KeySpec } from '../spec/spec.ts';
+import { keyUseOf, type CommandInfo, type CommandDirectory } from '../spec/command-info.ts';
+
+/** What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY does. */
+export const DENIED = { database: 1, command: 2, key: 3, channel: 4, unnamedKeys: 5 } as const;
+
+/** The result of `findDenial` if everything is allowed. Other results have one of DENIED, and the index of the argument that is not allowed. */
+export const ALLOWED = 0;
+const PER_REASON = 2 ** 32;
+/** Commands of these categories use the selected database even without keys, as in Valkey. */
+const DATA_CATEGORIES = ['keyspace', 'read', 'write'].reduce((bits, name) => bits | (1 << CATEGORIES.indexOf(name)), 0);
+
+/** Returns the DENIED value in a result of `findDenial`, or 0 if everything is allowed. */
+export function deniedPart(denial: number): number {
+  return Math.floor(denial / PER_REASON);
+}
+
+/** Returns the index of the refused key, channel or database in a result of `findDenial`. It is 0 for a database that no argument names. */
+export function deniedArgument(denial: number): number {
+  return denial % PER_REASON;
+}
+
+/** The catalogs, by the command list of a table, which its copies share. */
+const catalogs = new WeakMap<CommandDirectory['byId'], CommandCatalog>();
+
+/** Returns the names that ACL rules can use. */
+export function aclCatalog({ byId }: CommandDirectory): CommandCatalog {
+  let catalog = catalogs.get(byId);
+  if (catalog === undefined) {
+    const shown = byId.filter((command) => command.aclId === command.id);
+    catalogs.set(byId, (catalog = new CommandCatalog(shown, CATEGORIES)));
+  }
+  return catalog;
+}
+
+/**
+ * Returns ALLOWED, or what is denied. If several selectors refuse the command, the result is that of the one which allows most of it, as in Redis.
+ * `db` is the database that is selected when the command runs.
+ */
+export function findDenial(user: User, command: CommandInfo, args: Args, db: number): number {
+  const { selectors } = user;
+  let closest = ALLOWED;
+  for (let i = 0; i < selectors.length; i++) {
+    const denial = selectorDenial(user, selectors[i], command, args, db);
+    if (denial === ALLOWED) return ALLOWED;
+    closest = Math.max(closest, denial);
+  }
+  return closest;
+}
+
+/** Returns true if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
+export function mayRun(user: User, command: CommandInfo, args: Args, db: number): boolean {
+  return user.isUnrestricted || findDenial(user, command, args, db) === ALLOWED;
+}
+
+/** Returns true if one selector allows both the command and the bits `use` of KEY_USE for all keys that have one of the prefixes. */
+export function mayUsePrefixes(
+  user: User,
+  command: CommandInfo,
+  args: Args,
+  db: number,
+  { prefixes, use }: { readonly prefixes: readonly string[]; readonly use: number },
+): boolean {
+  return user.selectors.some(
+    (selector) =>
+      selectorDenial(user, selector, command, args, db) === ALLOWED &&
+      prefixes.every((prefix) => selector.allowsPrefix(prefix, use)),
+  );
+}
+
+/** Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
+export function findDryRunDenial(user: User, command: CommandInfo, args: Args, db: number): number {
+  const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args, db);
+  return deniedPart(denial) === DENIED.unnamedKeys ? ALLOWED : denial;
+}
+
+/** Returns true if the user may write some key, and false if it can only read. */
+export function mayWriteSomeKey({ user, server }: Session): boolean {
+  const hasWriteCommand = (selector: Selector): boolean =>
+    server.commands.byId.some(({ isWrite, id, aclId }) => isWrite && id === aclId && selector.allowsCommand(id));
+  return user.isUnrestricted || user.selectors.some((one) => one.writesSomeKeys && hasWriteCommand(one));
+}
+
+function selectorDenial(user: User, selector: Selector, command: CommandInfo, args: Args, db: number): number {
+  const { databases } = selector;
+  const database = databases.isComplete ? -1 : deniedDatabase(databases, command, args, db);
+  if (database >= 0) return DENIED.database * PER_REASON + database;
+  if (!allowsCommand(selector, command, args)) return DENIED.command * PER_REASON;
+  // Some derived keys need all databases.
+  const checksKeys = !selector.allowsAllKeys || !databases.isComplete;
+  // A hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis.
+  if (checksKeys && command.spec.keys.length > 0 && command.aclId === command.id) {
+    const key = deniedKey(user, selector, command, args);
+    if (key > 0) return DENIED.key * PER_REASON + key;
+  }
+  if ((command.spec.readsUnnamedKeys?.(args) ?? null) !== null && !selector.allowsEveryKey(KEY_USE.read))
+    return DENIED.unnamedKeys * PER_REASON;
+  if (selector.allowsAllChannels || command.spec.channels === undefined) return ALLOWED;
+  const channel = deniedChannel(selector, command, args);
+  return channel > 0 ? DENIED.channel * PER_REASON + channel : ALLOWED;
+}
+
+/** Returns the index of the argument that names a database that is not allowed, 0 if no argument names it, or -1 if all are allowed. */
+function deniedDatabase(databases: DatabaseSet, { spec, categoryBits }: CommandInfo, args: Args, db: number): number {
+  if (spec.databases === 'all') return 0;
+  if (spec.databases === 'arguments') {
+    for (let at = 1; at < args.count; at++) if (databases.refuses(numberAt(args, at))) return at;
+    return -1;
+  }
+  const other = spec.otherDatabase?.number(args) ?? -1;
+  if (databases.refuses(other)) {
+    let at = args.count - 1;
+    while (at > 0 && numberAt(args, at) !== other) at--;
+    return at;
+  }
+  if (!databases.refuses(db)) return -1;
+  return spec.databases === 'selected' || (categoryBits & DATA_CATEGORIES) !== 0 || spec.keys.some(isRealKey) ? 0 : -1;
+}
+
+function numberAt(args: Args, at: number): number {
+  return parseInteger(args.buf, args.starts[at], args.ends[at]);
+}
+
+function isRealKey({ flags }: KeySpec): boolean {
+  return !flags.includes('not_key');
+}
+
+/** Returns the database that a client has after this command, if it had `db` before. It tells where the later commands of a transaction will run. */
+export function databaseAfter({ server }: Session, command: CommandInfo, args: Args, db: number): number {
+  if (command.fullName !== 'select' || server.placement?.splitsBySlot) return db;
+  const chosen = numberAt(args, 1);
+  return chosen >= 0 && chosen < server.databases ? chosen : db;
+}
+
+/** Returns the database in which the client's next command will run, be it at once or in EXEC. */
+export function nextDatabase({ multi, db }: Session): number {
+  return multi === null || multi.db < 0 ? db : multi.db;
+}
+
+function allowsCommand(selector: Selector, command: CommandInfo, args: Args): boolean {
+  if (selector.allowsCommand(command.aclId)) return true;
+  // AUTH, HELLO, QUIT and RESET are always allowed.
+  if ((command.flagBits & FLAG.no_auth) !== 0) return true;
+  const hasOwnRights = command.parent !== null && command.aclId === command.id;
+  if (hasOwnRights || args.count < 2 || !selector.hasFirstArgs(command.aclId)) return false;
+  return args.length(1) <= MAX_TEXT_BYTES && selector.allowsFirstArg(command.aclId, args.text(1).toLowerCase());
+}
+
+/** Returns the index of the first key that is not allowed, or 0. */
+function deniedKey(user: User, selector: Selector, command: CommandInfo, args: Args): number {
+  const { spec, firstKey, onlyKeyUse } = command;
+  if (onlyKeyUse >= 0) return isKeyAllowed(user, selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
+  // The specs of MIGRATE also name arguments that are not keys.
+  if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
+    return deniedUnspecified(user, selector, command, args);
+  const variable = spec.keyUse?.(args);
+  const positions = new Int32Array(args.count);
+  let denied = 0;
+  for (const own of spec.keys) {
+    // These arguments are names of shard channels.
+    if (own.flags.includes('not_key')) continue;
+    const use = keyUseOf(variable ?? own.flags);
+    const count = specPositions(own, args, positions, 0);
+    // The command will not run: it replies with the error.
+    if (count === INVALID_KEYS) return 0;
+    for (let i = 0; i < count && denied === 0; i++)
+      if (!isKeyAllowed(user, selector, args, positions[i], use)) denied = positions[i];
+  }
+  return denied !== 0 || spec.findKeys === undefined ? denied : deniedUnspecified(user, selector, command, args);
+}
+
+/** Checks the keys that the specs do not find. */
+function deniedUnspecified(user: User, selector: Selector, command: CommandInfo, args: Args): number {
+  const keys = keysWithSpecs(command, args) ?? [];
+  return keys.find(({ at, spec }) => !isKeyAllowed(user, selector, args, at, keyUseOf(spec.flags)))?.at ?? 0;
+}
+
+function isKeyAllowed(user: User, selector: Selector, args: Args, at: number, use: number): boolean {
+  return user.derivedKeys.allows(selector, args.buf, args.starts[at], args.ends[at], use);
+}
+
+function deniedChannel(selector: Selector, { spec }: CommandInfo, args: Args): number {
+  const last = spec.channels === 'first' ? 1 : args.count - 1;
+  for (let at = 1; at <= last; at++) {
+    if (!selector.allowsChannel(args.buf, args.starts[at], args.ends[at], spec.channels === 'patterns')) return at;
+  }
+  return 0;
+}
+
+/** Returns why the command is refused. With `args` the text also names the key, channel or database, as ACL DRYRUN does. */
+export function denialText(user: User, command: CommandInfo, denial: number, args: Args | null): string {
+  const part = deniedPart(denial);
+  if (part === DENIED.command) return `User ${user.name} has no permissions to run the '${command.shownName}' command`;
+  if (part === DENIED.database)
+    return args === null
+      ? 'No permissions to access database'
+      : `User ${user.name} has no permissions to access database ${args.text(deniedArgument(denial))}`;
+  const what = part === DENIED.key ? 'key' : 'channel';
+  if (args === null) return `No permissions to access a ${what}`;
+  return `User ${user.name} has no permissions to access the '${args.text(deniedArgument(denial))}' ${what}`;
+}
+
+/** Returns true if the client may keep all its subscriptions. */
+export function mayKeepSubscriptions({ user, subscriptions }: Session): boolean {
+  if (user.isUnrestricted || subscriptions === null || subscriptions.total === 0) return true;
+  return subscriptions.byTopic.every((names, topic) =>
+    names.keys().every((name) => {
+      const bytes = Buffer.from(name, 'latin1');
+      const isPattern = topic === TOPIC.pattern;
+      return user.selectors.some((selector) => selector.allowsChannel(bytes, 0, bytes.length, isPattern));
+    }),
+  );
+}

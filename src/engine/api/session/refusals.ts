@@ -1,0 +1,33 @@
+/** Counts what users were refused, and writes it into ACL LOG. */
+import type { RefusalContext, RefusalReason } from '../../acl/acl-log.ts';
+import { COUNTER, type CounterName } from '../../stats/server-counters.ts';
+import { clientLine } from './client-line.ts';
+import type { Session } from './session.ts';
+
+const COUNTERS: Readonly<Record<RefusalReason, CounterName>> = {
+  command: 'deniedCommands',
+  key: 'deniedKeys',
+  auth: 'deniedAuthentications',
+  channel: 'deniedChannels',
+  database: 'deniedDatabases',
+  'tls-cert': 'deniedCertificates',
+};
+
+/**
+ * Counts a refusal and adds it to ACL LOG. `object` is the command, key, channel or database, in latin1. `user` is the name with which the client has tried to
+ * authenticate.
+ */
+export function recordRefusal(
+  session: Session,
+  reason: RefusalReason,
+  object: string,
+  inScript = false,
+  user = session.user.name,
+): void {
+  const { ownCounters, clients, commands, aclLog, settings } = session.server;
+  ownCounters[COUNTER[COUNTERS[reason]]]++;
+  const info = clients.read(session.record);
+  const context: RefusalContext = inScript ? 'lua' : session.multi === null ? 'toplevel' : 'multi';
+  const client = info === null ? '' : clientLine(info, commands, session.nowMs);
+  aclLog.add({ reason, context, object, user, client }, session.server.nowMs(), settings.number('acllog-max-len'));
+}

@@ -1,0 +1,24 @@
+/** The users of the server as a thread knows them. */
+
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { Users, type UsersMemory } from '../../acl/users.ts';
+import { aclCatalog } from './permission.ts';
+import type { CommandDirectory } from '../spec/command-info.ts';
+
+/** Creates one thread's view of the server's users, which are in shared memory. */
+export function threadUsers(
+  memory: UsersMemory,
+  commands: CommandDirectory,
+  settings: SettingsStore,
+  access: Pick<ShardAccess, 'renewGeneration' | 'spaces'>,
+): Users {
+  return new Users({
+    memory,
+    catalog: aclCatalog(commands),
+    // Where keys are split by slot, the shards have an index of slots, and there is only database 0.
+    databaseCount: access.spaces[0].slots === null ? settings.number('databases') : 1,
+    opensChannels: () => settings.text('acl-pubsub-default') === 'allchannels',
+    announce: () => access.renewGeneration(),
+  });
+}

@@ -1,0 +1,185 @@
+/**
+ * The commands that a client has queued since MULTI: their bytes, and the positions of their arguments.
+ *
+ *   chunks   | frame | frame | frame … |   | frame … |       4 KiB, then each twice as large; a frame is never split
+ *   words    chunk, arguments, frame's start and end, key argument, its hash, its shard, starts …, ends …   for each command
+ *
+ * Queueing creates no object per command, and hashes the key only once.
+ *
+ * Invariant 1: chunks never move, so a loaded command stays valid while others are queued.
+ * Invariant 2: after `endTransaction` the caller keeps no reference to the transaction or its bytes, because both are reused.
+ */
+import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
+import type { Args } from '../../../resp/args.ts';
+import { FLAG } from '../spec/spec.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
+
+/** If a queued command has one of these flags, the gate checks EXEC for it too. */
+const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;
+/** Redis's count for a queued command besides its arguments. */
+const QUEUED_BYTES = 64;
+/** The heap memory of a queued command: its entries in the lists of commands and of changes, while these grow. */
+export const QUEUED_HEAP_BYTES = 40;
+const MAX_SHARDS = 256;
+const FIRST_CHUNK_BYTES = 4096;
+const MAX_CHUNK_BYTES = 1 << 20;
+const FIRST_WORDS = 512;
+/** Longer lists of words are not reused. */
+const KEPT_WORDS = 8192;
+/** The max number of unused transactions that a thread keeps for reuse. */
+const MAX_SPARE = 64;
+
+const CHUNK = 0;
+const COUNT = 1;
+const FRAME_START = 2;
+const FRAME_END = 3;
+const LOCATED = 4;
+const HASH = 5;
+const KEY_SHARD = 6;
+const RANGES = 7;
+
+// These views are for copying from the read buffer, which is always the same object.
+const sources = new LastView();
+const targets = new LastView();
+
+/** The queue of one MULTI. Get one from `newTransaction`, and give it back with `endTransaction`. */
+export class Transaction {
+  readonly commands: CommandInfo[] = [];
+  /** A flag for each shard: 1 if a queued command uses it. */
+  readonly shards = new Uint8Array(MAX_SHARDS);
+  /** A command was refused, so EXEC fails (EXECABORT). */
+  aborted = false;
+  /** The errors of commands that the client's own node has rejected, by index in `commands`. These commands only keep their positions. */
+  rejected: Map<number, string> | null = null;
+  /** The database of the last queued SELECT, or -1. */
+  db = -1;
+  /** Memory of the queued commands. */
+  bytes = 0;
+  /** What it has reserved of its session's heap account. */
+  reservedBytes = 0;
+  private readonly chunks: Buffer[] = [Buffer.allocUnsafeSlow(FIRST_CHUNK_BYTES)];
+  /** Used bytes of the last chunk. */
+  private used = 0;
+  private words = new Int32Array(FIRST_WORDS);
+  private wordsUsed = 0;
+  private flagBits = 0;
+  /** Flags that some queued command lacks, of those that permit a command in a special state. */
+  private lackedFlags = 0;
+  runsScripts = false;
+
+  /** Queues a copy of a command. `flags` are those of the command and of the script that it runs. */
+  queue(command: CommandInfo, args: Args, flags: number): void {
+    const { count, frameStart } = args;
+    const base = frameStart >= 0 ? frameStart : args.starts[0];
+    const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
+    const at = this.allocate(length);
+    const chunk = this.chunks[this.chunks.length - 1];
+    if (length > MAX_VIEW_COPY) args.buf.copy(chunk, at, base, base + length);
+    else copyByView(targets.of(chunk), at, sources.of(args.buf), base, length);
+    this.describe(args, at - base, frameStart >= 0);
+    this.commands.push(command);
+    this.bytes += length + QUEUED_BYTES;
+    this.flagBits |= flags;
+    if (command.isScript) this.runsScripts = true;
+    this.lackedFlags |= ~command.flagBits & (FLAG.loading | FLAG.stale);
+  }
+
+  /** Finds space for a frame, and returns its start in the last chunk. */
+  private allocate(length: number): number {
+    const last = this.chunks[this.chunks.length - 1];
+    let at = this.used;
+    if (at + length > last.length) {
+      this.chunks.push(Buffer.allocUnsafeSlow(Math.max(length, Math.min(last.length * 2, MAX_CHUNK_BYTES))));
+      at = 0;
+    }
+    this.used = at + length;
+    return at;
+  }
+
+  /** Writes the words of a command. `shift` is how far its bytes were moved by copying. */
+  private describe(args: Args, shift: number, framed: boolean): void {
+    const { count, starts, ends } = args;
+    const at = this.wordsUsed;
+    const end = at + RANGES + 2 * count;
+    if (end > this.words.length) this.growWords(end);
+    const { words } = this;
+    words[at + CHUNK] = this.chunks.length - 1;
+    words[at + COUNT] = count;
+    words[at + FRAME_START] = framed ? args.frameStart + shift : -1;
+    words[at + FRAME_END] = framed ? args.frameEnd + shift : -1;
+    words[at + LOCATED] = args.located;
+    words[at + HASH] = args.keyHash;
+    words[at + KEY_SHARD] = args.keyShard;
+    for (let i = 0, to = at + RANGES; i < count; i++, to++) {
+      words[to] = starts[i] + shift;
+      words[to + count] = ends[i] + shift;
+    }
+    this.wordsUsed = end;
+  }
+
+  private growWords(needed: number): void {
+    const bigger = new Int32Array(Math.max(needed, this.words.length * 2));
+    bigger.set(this.words);
+    this.words = bigger;
+  }
+
+  /** Loads the command whose words begin at `at` (first: 0) into `args`. Returns where the next one begins. */
+  load(at: number, args: Args): number {
+    const { words } = this;
+    const count = words[at + COUNT];
+    if (count > args.starts.length) args.grow(count);
+    const { starts, ends } = args;
+    args.buf = this.chunks[words[at + CHUNK]];
+    args.count = count;
+    args.frameStart = words[at + FRAME_START];
+    args.frameEnd = words[at + FRAME_END];
+    args.located = words[at + LOCATED];
+    args.keyHash = words[at + HASH];
+    args.keyShard = words[at + KEY_SHARD];
+    for (let i = 0, from = at + RANGES; i < count; i++, from++) {
+      starts[i] = words[from];
+      ends[i] = words[from + count];
+    }
+    return at + RANGES + 2 * count;
+  }
+
+  get count(): number {
+    return this.commands.length;
+  }
+
+  get writes(): boolean {
+    return this.runsScripts || (this.flagBits & FLAG.write) !== 0;
+  }
+
+  /** Returns the flags that the gate checks for EXEC: its own and those of the queued commands. */
+  gateFlags(exec: CommandInfo): number {
+    const flags = exec.flagBits | (this.flagBits & SUMMED_FLAGS);
+    return flags & ~this.lackedFlags;
+  }
+
+  clear(): void {
+    this.commands.length = 0;
+    this.shards.fill(0);
+    this.chunks.length = 1;
+    if (this.words.length > KEPT_WORDS) this.words = new Int32Array(FIRST_WORDS);
+    this.used = this.wordsUsed = this.bytes = this.reservedBytes = this.flagBits = 0;
+    this.aborted = this.runsScripts = false;
+    this.lackedFlags = 0;
+    this.rejected = null;
+    this.db = -1;
+  }
+}
+
+const spare: Transaction[] = [];
+
+/** Returns an empty transaction, a reused one if possible. */
+export function newTransaction(): Transaction {
+  return spare.pop() ?? new Transaction();
+}
+
+/** Keeps the transaction for reuse. */
+export function endTransaction(transaction: Transaction): void {
+  if (spare.length >= MAX_SPARE) return;
+  transaction.clear();
+  spare.push(transaction);
+}

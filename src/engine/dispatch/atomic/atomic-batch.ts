@@ -1,0 +1,271 @@
+/**
+ * Several commands that run as one: EXEC and scripts. The latches of all shards come first, then the commands, then one transaction in the
+ * journal.
+ *
+ *   beginCollecting, collect … ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches where nothing was changed
+ *
+ * `ctx.held` are the shards of the running command, `latched` those of the batch. One object per thread.
+ *
+ * Invariant 1: until latchCollected returns DONE no latch is held. After BUSY or GATE the caller collects again (rule "wait without
+ *              latches", rule "decide under the latch").
+ * Invariant 2: nested commands use latched shards only. All see the same time (rule "time per shard"), and none waits (rule "scripts can be
+ *              undone").
+ * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together (rule "closed records").
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { ERR, exceptionError } from '../../api/errors.ts';
+import { BUSY, DONE, GATE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
+import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
+import type { Executor } from '../executor.ts';
+import { KEY_IS_MOVING } from '../waiting/key-locks.ts';
+import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
+import { REACH } from '../../api/spec/command-info.ts';
+
+const LOCKS = INTEREST.locks;
+const NEWEST_MS = SHARD_F64.newestMs;
+
+/** Holds the latches of several shards over the commands of an EXEC or a script, and publishes their records as one transaction. */
+export class AtomicBatch {
+  /** The latched shards, in the first `latchedCount` elements. */
+  readonly latched: Int32Array;
+  latchedCount = 0;
+  /** `runNested` has refused a write of a locked key. A script that can be undone waits instead. */
+  hasMetLock = false;
+  /** The messages that a transaction holds back until its commit, or null if no commit can fail. */
+  messages: TransactionMessages | null = null;
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly shards: number;
+  private readonly latchedMark: Uint8Array;
+
+  constructor(executor: Executor) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.shards = executor.latching.latches.length;
+    this.latched = new Int32Array(this.shards);
+    this.latchedMark = new Uint8Array(this.shards);
+  }
+
+  /** Begins a new batch. */
+  beginCollecting(): void {
+    // A loop is used because `fill` is a call into the runtime.
+    for (let shard = 0; shard < this.shards; shard++) this.latchedMark[shard] = 0;
+    this.latchedCount = 0;
+  }
+
+  /** Adds a shard to the batch. */
+  collectShard(shard: number): void {
+    this.latchedMark[shard] = 1;
+  }
+
+  /** Adds the shards that `markShards` has marked. */
+  collectMarked(marks: Uint8Array): void {
+    const { latchedMark } = this;
+    for (let shard = 0; shard < this.shards; shard++) latchedMark[shard] |= marks[shard];
+  }
+
+  /**
+   * Marks the shards that a command will use, and keeps the location of its key in `args`. Marks all shards if they are not known before
+   * the command runs. Needs no latches.
+   */
+  markShards(command: Command, args: Args, marks: Uint8Array): void {
+    if (command.run === null && !command.isScript) return;
+    const { executor, ctx } = this;
+    if (command.oneKey) {
+      if (args.located === command.firstKey || executor.router.locateAhead(args, command.firstKey) >= 0)
+        marks[args.keyShard] = 1;
+      return;
+    }
+    // A script can use any key, and EXEC cannot be undone to get more latches.
+    if (command.reach !== REACH.keys || command.isScript) {
+      marks.fill(1);
+      return;
+    }
+    if (executor.router.route(command, args, 0) < SEVERAL_SHARDS) return;
+    for (let i = 0; i < ctx.heldCount; i++) marks[ctx.held[i]] = 1;
+  }
+
+  /**
+   * Takes the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has happened, and the caller collects
+   * again. `waits` and `priority` work as in `Executor.executeWaiting`. `writes` is true if a command may write.
+   */
+  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
+    const { executor, ctx } = this;
+    const { latched, latchedMark } = this;
+    let count = 0;
+    for (let shard = 0; shard < this.shards; shard++) if (latchedMark[shard] !== 0) latched[count++] = shard;
+    for (let i = 0; i < count; i++) ctx.held[i] = latched[i];
+    ctx.heldCount = count;
+    if (writes && executor.journalLags()) {
+      if (waits && priority) executor.latching.leavePriority();
+      if (waits) executor.awaitSinks();
+      return BUSY;
+    }
+    if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;
+    if (!executor.checkState()) return GATE;
+    for (let i = 0; i < count; i++) if (this.isSettling(latched[i])) return executor.giveWay();
+    const now = executor.enterShards();
+    if (executor.isAhead && executor.waitsForTime(writes, now)) {
+      executor.latching.release();
+      return BUSY;
+    }
+    this.latchedCount = count;
+    this.begin(reply, now);
+    return DONE;
+  }
+
+  holds(shard: number): boolean {
+    return this.latchedMark[shard] !== 0;
+  }
+
+  /** Returns true if blocked clients must be served in this shard before another command runs (rule "serve before release"). */
+  private isSettling(shard: number): boolean {
+    return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
+  }
+
+  private begin(reply: ReplyWriter, now: number): void {
+    const { executor, ctx } = this;
+    ctx.begin(ctx.args, reply, 0, now, false);
+    for (let i = 0; i < ctx.heldCount; i++) executor.touch(ctx.held[i]);
+    ctx.isBatch = true;
+    ctx.mayBlock = false;
+  }
+
+  /**
+   * Runs one command of the batch. Returns DONE or NEEDS_LATCHES. If the command fails before its first change, the reply is the error, and the
+   * changes of the commands before it stay. Scripts can undo the whole batch (rule "scripts can be undone"): they capture the arenas of
+   * `latched` after latchCollected, and restore them before releaseLatches.
+   */
+  runNested(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
+    const { executor, ctx } = this;
+    const error = this.route(command, args, db);
+    if (error !== null) {
+      reply.error(error);
+      return DONE;
+    }
+    if (ctx.hasRegions && ctx.session?.isExecuting === true && !this.staysInRegion(command)) {
+      reply.error(ERR.CROSS_REGION);
+      return DONE;
+    }
+    for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEEDS_LATCHES;
+    ctx.beginNextOfBatch(args, db, noTouch);
+    // A script has a reply buffer of its own, whose limit is that of the command's budget.
+    ctx.reply = reply;
+    this.hasMetLock = this.hasLocks && executor.locks.stopCommand(command, args);
+    if (this.hasMetLock) reply.error(KEY_IS_MOVING);
+    else executor.runCommand(command, args, reply);
+    return DONE;
+  }
+
+  /** Finds the shards of a command. Returns null, or the error reply. */
+  private route(command: Command, args: Args, db: number): string | null {
+    try {
+      const shard = this.executor.router.route(command, args, db);
+      return shard < SEVERAL_SHARDS ? routeError(shard) : null;
+    } catch (error) {
+      // Some commands parse their arguments to find their shards. That changes no data, so the batch can go on.
+      return exceptionError(command.fullName, error);
+    }
+  }
+
+  /** MIGRATE has locked a key in a latched shard. */
+  get hasLocks(): boolean {
+    return (this.ctx.listening & LOCKS) !== 0;
+  }
+
+  /** Ends a batch that has changed nothing, and must wait for a locked key. */
+  waitForLocks(): Verdict {
+    this.releaseLatches();
+    return BUSY;
+  }
+
+  /** Returns true if the routed command stays in the region of the batch. The gate has seen only the keys that the batch declares. */
+  private staysInRegion(command: Command): boolean {
+    const { ctx } = this;
+    for (let i = 0; i < ctx.heldCount; i++) if (!ctx.mayUse(ctx.held[i])) return false;
+    return command.reach === REACH.keys || command.spec.keys.length > 0;
+  }
+
+  /**
+   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). Returns false if one was busy, and nothing has
+   * changed. A shard cannot join a batch whose time is before its own, or ahead of the clock (rule "time per shard").
+   */
+  tryLatchMore(shards: Int32Array, count: number): boolean {
+    const { latched, latchedMark } = this;
+    const before = this.latchedCount;
+    for (let i = 0; i < count; i++) {
+      const shard = shards[i];
+      if (latchedMark[shard] !== 0) continue;
+      if (!this.executor.latching.latches[shard].tryAcquire()) return this.releaseFrom(before);
+      latched[this.latchedCount++] = shard;
+      latchedMark[shard] = 1;
+      if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
+      if (this.isSettling(shard)) return this.releaseFrom(before);
+    }
+    // A script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch").
+    if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
+    // The slot table changes without latches.
+    if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
+    const clock = this.executor.usageBits();
+    for (let i = before; i < this.latchedCount; i++) {
+      this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;
+      this.ctx.spaces[latched[i]].clock = clock;
+      this.ctx.listening |= this.ctx.headerWords[latched[i]][SHARD.interest];
+      this.executor.touch(latched[i]);
+    }
+    return true;
+  }
+
+  private releaseFrom(before: number): false {
+    while (this.latchedCount > before) {
+      const shard = this.latched[--this.latchedCount];
+      this.latchedMark[shard] = 0;
+      this.executor.latching.latches[shard].release();
+    }
+    return false;
+  }
+
+  /**
+   * Ends the batch: publishes its records together, notifies clients of changed keys, releases the latches, and copies long values. `mark` is where
+   * the reply begins. Returns false if there were no records.
+   */
+  end(reply: ReplyWriter, command: Command, mark: number): boolean {
+    const { executor } = this;
+    this.holdAllLatched();
+    const journalled = executor.publish();
+    if (journalled) executor.batch.wrote = true;
+    if (journalled) executor.batch.replies?.markWrite(command);
+    this.messages?.release();
+    this.releaseLatches();
+    if (executor.large.active) executor.finishLarge(reply, mark, command);
+    return journalled;
+  }
+
+  /** Ends a batch whose changes have been undone for good. */
+  abandon(): void {
+    const { ctx } = this;
+    this.holdAllLatched();
+    // An undone FLUSHALL or SWAPDB has marked blocked clients as ready, and they must look at their keys before the release.
+    if (ctx.listening !== 0) ctx.listeners!.touched(ctx);
+    this.releaseLatches();
+  }
+
+  /** Releases the latches of a batch that changed nothing, or undid its changes. */
+  releaseLatches(): void {
+    this.ctx.isBatch = false;
+    this.ctx.mayBlock = true;
+    this.executor.versioned.readView = null;
+    this.releaseFrom(0);
+  }
+
+  private holdAllLatched(): void {
+    const { ctx } = this;
+    for (let i = 0; i < this.latchedCount; i++) ctx.held[i] = this.latched[i];
+    ctx.heldCount = this.latchedCount;
+  }
+}

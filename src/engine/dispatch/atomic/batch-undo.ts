@@ -1,0 +1,67 @@
+/** Takes back the changes of an atomic batch while it still holds its latches: those in the shards, and the staged records. */
+import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import type { AtomicBatch } from './atomic-batch.ts';
+
+/** Captures the latched shards of an AtomicBatch. After `begin`, the caller must call `keep` or `undo` before it releases the latches. */
+export class BatchUndo {
+  private readonly ctx: CommandContext;
+  private readonly batch: AtomicBatch;
+  private readonly logs: readonly UndoLog[];
+  private readonly oldRoots: readonly Int32Array[];
+  /** The counters at `begin`. What has expired comes back with an undo, and is counted when it is removed again. */
+  private expiredKeys = 0;
+  private expiredFields = 0;
+
+  constructor(ctx: CommandContext, batch: AtomicBatch) {
+    this.ctx = ctx;
+    this.batch = batch;
+    this.logs = ctx.spaces.map((ks) => new UndoLog(ks.arena));
+    this.oldRoots = ctx.spaces.map((ks) => new Int32Array(ks.roots.length));
+  }
+
+  /** Captures all latched shards. `keep` or `undo` must follow before the latches are released. */
+  begin(): void {
+    this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];
+    this.expiredFields = this.ctx.counters[COUNTER.expiredFields];
+    this.ctx.scripting?.store.beginUndoable();
+    for (let i = 0; i < this.batch.latchedCount; i++) this.capture(this.batch.latched[i]);
+  }
+
+  /** Captures a shard that the batch has latched after `begin`. */
+  capture(shard: number): void {
+    this.logs[shard].begin();
+    this.ctx.spaces[shard].sizes.beginUndoable();
+    this.oldRoots[shard].set(this.ctx.spaces[shard].roots);
+    const { index } = this.ctx.spaces[shard];
+    if (index !== null) index.hasReadKeys = false;
+  }
+
+  /** Makes the changes permanent. */
+  keep(): void {
+    this.ctx.scripting?.store.keepDefinitions();
+    for (let i = 0; i < this.batch.latchedCount; i++) {
+      const shard = this.batch.latched[i];
+      this.logs[shard].keep();
+      this.ctx.spaces[shard].sizes.keep();
+    }
+  }
+
+  /** Restores the latched shards as they were captured. */
+  undo(): void {
+    const { batch, ctx } = this;
+    for (let i = 0; i < batch.latchedCount; i++) {
+      const shard = batch.latched[i];
+      this.logs[shard].undo();
+      ctx.spaces[shard].roots.set(this.oldRoots[shard]);
+      ctx.spaces[shard].sizes.undo();
+      const { index } = ctx.spaces[shard];
+      if (index?.hasReadKeys === true) index.reset();
+    }
+    ctx.scripting?.store.undoDefinitions();
+    ctx.counters[COUNTER.expiredKeys] = this.expiredKeys;
+    ctx.counters[COUNTER.expiredFields] = this.expiredFields;
+    ctx.discardEffects();
+  }
+}

@@ -1,0 +1,32 @@
+/** The flags of a script's shebang line, as the gate needs them. */
+
+import type { Args } from '../../../resp/args.ts';
+import { FLAG } from '../../api/spec/spec.ts';
+import { scriptHeader } from '../../scripting/script-header.ts';
+import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
+import { shaOfArgument } from '../../scripting/script-sha.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
+
+const NO_WRITES = 'no-writes';
+
+/**
+ * Returns the flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not delay it. One that declares
+ * its flags without that one is a write, so EXEC is refused as a whole where writes are.
+ */
+export function flagsWithScript(runtime: ScriptRuntime, command: CommandInfo, args: Args): number {
+  const { isScript, flagBits } = command;
+  if (!isScript || (flagBits & FLAG.may_replicate) === 0) return flagBits;
+  const isReadOnly = declaresNoWrites(runtime, command.spec.name, args);
+  if (isReadOnly === undefined) return flagBits;
+  return isReadOnly ? flagBits & ~FLAG.may_replicate : flagBits | FLAG.write;
+}
+
+/** Returns whether the script has the flag `no-writes`, or undefined if it declares no flags or does not exist. */
+function declaresNoWrites(runtime: ScriptRuntime, name: string, args: Args): boolean | undefined {
+  if (name === 'fcall') return runtime.libraries.find(args, 1)?.flags.includes(NO_WRITES);
+  const header =
+    name === 'evalsha'
+      ? runtime.headerOf(shaOfArgument(args, 1))
+      : scriptHeader(args.buf.subarray(args.starts[1], args.ends[1]));
+  return typeof header === 'object' && header.exists ? header.flags.has(NO_WRITES) : undefined;
+}

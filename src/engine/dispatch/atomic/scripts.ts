@@ -1,0 +1,554 @@
+/**
+ * Runs EVAL and FCALL on the client's thread, as one atomic batch of the commands that the script calls (rule "scripts can be undone").
+ *
+ *   latch the shards of the declared keys ──► run ──► a command needs another shard ──► try its latch ──► free: go on
+ *         ▲                                                                                   └──► busy: end the script, undo its changes, release
+ *         └────────────────── begin again with all latches, also the next time ◄──────────────────┘
+ *
+ * Invariant 1: while not all shards are latched, every change can be undone: by an UndoLog and the saved roots of each latched shard, and
+ *              by discarding the staged records. What cannot be undone (PUBLISH) runs only with all latches.
+ * Invariant 2: after `call` has returned false, the script calls no further command.
+ * Invariant 3: as in EXEC, no command waits, and all see the same time.
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import { parseLong } from '../../../resp/numbers.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { slotOf } from '../../../storage/keyspace/slot.ts';
+import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
+import type { Command } from '../../api/command.ts';
+import { ALLOWED, findDryRunDenial } from '../../api/session/permission.ts';
+import type { ServerContext, Session } from '../../api/session/session.ts';
+import { FLAG } from '../../api/spec/spec.ts';
+import { DONE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
+import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '../../scripting/engine.ts';
+import { RecentNames } from '../../scripting/recent-names.ts';
+import type { ScriptHeader } from '../../scripting/script-header.ts';
+import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
+import { scriptSha } from '../../scripting/script-sha.ts';
+import { RUNS, TEXT_BYTES } from '../../scripting/script-store.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import type { AtomicBatch } from './atomic-batch.ts';
+import { BatchUndo } from './batch-undo.ts';
+import { countCall } from '../call-statistics.ts';
+import { runNestedSessionCommand } from '../command-failures.ts';
+import type { CommandTiming } from '../command-timing.ts';
+import type { Executor } from '../executor.ts';
+import { type GateFacts, refuseByFlags, refuseStale } from '../gate.ts';
+import type { SessionModes } from '../modes/session-modes.ts';
+import { feedMonitors } from '../monitor-feed.ts';
+import { RecentKeys } from './recent-keys.ts';
+import { refuseInScript } from '../rights.ts';
+import { ScriptLog } from './script-log.ts';
+
+const NO_SUCH_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
+const NEGATIVE_KEYS = "ERR Number of keys can't be negative";
+const TOO_MANY_KEYS = "ERR Number of keys can't be greater than number of args";
+const BAD_KEYS = 'ERR Bad number of keys provided';
+const BAD_NUMBER = 'ERR value is not an integer or out of range';
+const WRITES_IN_RO = 'ERR Can not execute a script with write flag using *_ro command.';
+const OOM_SCRIPT = "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'";
+const NO_CLUSTER = "ERR Can not run script on cluster, 'no-cluster' flag is set.";
+const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script';
+const NOT_IN_SCRIPTS = 'ERR This Redis command is not allowed from script';
+const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script';
+const NO_WRITES = 'ERR Write commands are not allowed from read-only scripts.';
+const STALE_COMMAND = 'ERR Can not execute the command on a stale replica';
+const NO_ARGUMENTS = 'ERR Please specify at least one argument for this redis lib call';
+/** Redis has this text for FUNCTION KILL, too. */
+const KILLED = 'ERR Script killed by user with SCRIPT KILL...';
+/** The names of the scripts that are remembered for using undeclared keys may be this long together. */
+const MAX_UNDECLARED_LENGTH = 400_000;
+/** Only the end of a longer source is searched for the line of an error. */
+const MAX_SEARCHED_BYTES = 256 * 1024;
+const FIRST_KEY = 3;
+const SHA_DIGITS = 40;
+const NEWLINE = 10;
+
+/** A script or function to run. */
+interface Called {
+  /** The SHA1 of a script, or the name of a function. */
+  name: string;
+  isFunction: boolean;
+  keys: number;
+  mayWrite: boolean;
+  /** It may write although maxmemory is exceeded. */
+  ignoresMemory: boolean;
+  /** It may use keys of several slots even where keys are split by slot. */
+  crossesSlots: boolean;
+}
+
+/** What the name of a script command tells. */
+interface CallForm {
+  readonly isFunction: boolean;
+  readonly isSha: boolean;
+  readonly readsOnly: boolean;
+}
+
+function formOf({ spec: { name } }: Command): CallForm {
+  return { isFunction: name.startsWith('fcall'), isSha: name.startsWith('evalsha'), readsOnly: name.endsWith('_ro') };
+}
+
+function declaredSlot({ keys }: Called, { buf, starts, ends }: Args): number {
+  return keys === 0 ? -1 : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
+}
+
+/** Runs the scripts and functions of one thread, and checks and runs the commands that they call. */
+export class Scripts implements ScriptHost {
+  private readonly server: ServerContext;
+  private readonly executor: Executor;
+  private readonly atomicBatch: AtomicBatch;
+  /** It is null if no client runs the scripts. */
+  private readonly modes: SessionModes | null;
+  private readonly runtime: ScriptRuntime;
+  private readonly facts: GateFacts;
+  private readonly counters: Float64Array;
+  private readonly timing: CommandTiming;
+  private readonly batchUndo: BatchUndo;
+  /** Scripts that use keys which they do not declare: they run with all latches. */
+  private readonly undeclared = new Set<string>();
+  private undeclaredLength = 0;
+  private readonly scriptLog: ScriptLog;
+  private readonly recentNames = new RecentNames();
+  private readonly recentKeys: RecentKeys;
+  /** The call forms, by command id. */
+  private readonly forms: CallForm[] = [];
+
+  /** A hook that is called repeatedly while a script runs. */
+  whileRunning: () => void = () => {};
+  // These fields describe the running script.
+  private session: Session | null = null;
+  private called: Called | null = null;
+  private calledArgs: Args | null = null;
+  /** The data may be old: only commands with the flag `stale` may run. */
+  private isStale = false;
+  private undoable = false;
+  private restart = false;
+  /** It has called a command that may write. The field keeps its value until the next script. */
+  wrote = false;
+  /** It has read keys that are tracked for the client. */
+  private reads = false;
+  /** The last script returned the error of a command, which is counted already. */
+  isErrorCounted = false;
+
+  constructor(parts: {
+    server: ServerContext;
+    executor: Executor;
+    atomicBatch: AtomicBatch;
+    modes?: SessionModes;
+    runtime: ScriptRuntime;
+    facts: GateFacts;
+    counters: Float64Array;
+    timing: CommandTiming;
+  }) {
+    this.server = parts.server;
+    this.scriptLog = new ScriptLog(parts.server);
+    this.executor = parts.executor;
+    this.atomicBatch = parts.atomicBatch;
+    this.modes = parts.modes ?? null;
+    this.runtime = parts.runtime;
+    this.facts = parts.facts;
+    this.counters = parts.counters;
+    this.timing = parts.timing;
+    this.recentKeys = new RecentKeys(parts.executor.router);
+    this.batchUndo = new BatchUndo(parts.executor.ctx, parts.atomicBatch);
+  }
+
+  /** Works like Transactions.run for a script command. */
+  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
+    this.isErrorCounted = false;
+    const called = this.resolve(command, args);
+    if (typeof called === 'string') {
+      reply.error(called);
+      return DONE;
+    }
+    const { executor, atomicBatch } = this;
+    const { ctx } = executor;
+    this.collect(called, args);
+    const modes = session.hasMode ? this.modes : null;
+    modes?.begin(session, command, args);
+    const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, waits, priority);
+    if (outcome !== DONE) return outcome;
+    const mayMeetLock = atomicBatch.hasLocks && called.mayWrite;
+    if (mayMeetLock && executor.locks.isAnyKeyLocked(command, args)) return atomicBatch.waitForLocks();
+    if (modes?.answers(reply)) {
+      atomicBatch.releaseLatches();
+      return DONE;
+    }
+    const hasAllLatches = atomicBatch.latchedCount === ctx.spaces.length;
+    this.undoable = !hasAllLatches || mayMeetLock;
+    atomicBatch.hasMetLock = false;
+    if (this.undoable) this.batchUndo.begin();
+    const mark = reply.mark();
+    const changes = ctx.counters[COUNTER.changes];
+    this.execute(session, called, args, reply);
+    if (this.restart) {
+      reply.rewind(mark);
+      this.batchUndo.undo();
+      ctx.counters[COUNTER.changes] = changes;
+      if (hasAllLatches || atomicBatch.hasMetLock) return atomicBatch.waitForLocks();
+      atomicBatch.releaseLatches();
+      this.remember(called.name);
+      this.counters[COUNTER.scriptsTakenBack]++;
+      // The script runs again, now with all latches.
+      return this.run(session, command, args, reply, waits, priority);
+    }
+    if (this.undoable) this.batchUndo.keep();
+    modes?.finish(reply, mark);
+    if (atomicBatch.end(reply, command, mark)) executor.batch.written.add(mark);
+    session.applyDeferredSettings();
+    return DONE;
+  }
+
+  /** Runs a script in EXEC, which has all latches. */
+  runInside(session: Session, command: Command, args: Args, reply: ReplyWriter): void {
+    this.isErrorCounted = false;
+    const called = this.resolve(command, args);
+    if (typeof called === 'string') return reply.error(called);
+    this.undoable = false;
+    this.execute(session, called, args, reply);
+  }
+
+  private collect(called: Called, args: Args): void {
+    const { atomicBatch, undeclared } = this;
+    atomicBatch.beginCollecting();
+    if (undeclared.size > 0 && undeclared.has(called.name)) {
+      for (let shard = 0; shard < this.executor.ctx.spaces.length; shard++) atomicBatch.collectShard(shard);
+      return;
+    }
+    // A script without declared keys begins without a latch: many such scripts use no key.
+    for (let i = 0; i < called.keys; i++) {
+      if (this.recentKeys.locate(args, FIRST_KEY + i) >= 0) atomicBatch.collectShard(args.keyShard);
+    }
+    args.located = 0;
+  }
+
+  // ---- look-up
+
+  private resolve(command: Command, args: Args): Called | string {
+    const { isFunction, isSha, readsOnly } = (this.forms[command.id] ??= formOf(command));
+    const known = isFunction ? this.runtime.libraries.prepare(args, 1) : null;
+    if (typeof known === 'string') return known;
+    if (isSha && args.length(1) !== SHA_DIGITS) return NO_SUCH_SCRIPT;
+    const keys = parseLong(args.buf, args.starts[2], args.ends[2]);
+    if (Number.isNaN(keys)) return isFunction ? BAD_KEYS : BAD_NUMBER;
+    if (keys > args.count - FIRST_KEY) return TOO_MANY_KEYS;
+    if (keys < 0) return NEGATIVE_KEYS;
+    if (known !== null)
+      return this.checkFlags({ name: known.name, isFunction, keys, flags: new Set(known.flags), readsOnly });
+    return isSha ? this.resolveSha(args, keys, readsOnly) : this.resolveSource(args, keys, readsOnly);
+  }
+
+  private resolveSha(args: Args, keys: number, readsOnly: boolean): Called | string {
+    const sha = this.recentNames.nameOf(args, 1);
+    return this.checkHeader(sha, this.runtime.prepare(sha) ?? NO_SUCH_SCRIPT, keys, readsOnly);
+  }
+
+  private resolveSource(args: Args, keys: number, readsOnly: boolean): Called | string {
+    const source = args.buf.subarray(args.starts[1], args.ends[1]);
+    const sha = scriptSha(source);
+    return this.checkHeader(sha, this.runtime.prepare(sha) ?? this.add(sha, source), keys, readsOnly);
+  }
+
+  private add(sha: string, source: Buffer): ScriptHeader | string {
+    const { ctx } = this.executor;
+    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come between them.
+    const isLoaded = ctx.obeysUpstream || ctx.replaysRecords;
+    return this.runtime.add(sha, source, {
+      isLoaded,
+      isAccepted: isLoaded,
+      onEvicted: (count) => {
+        this.counters[COUNTER.evictedScripts] += count;
+      },
+    });
+  }
+
+  private checkHeader(sha: string, header: ScriptHeader | string, keys: number, readsOnly: boolean): Called | string {
+    if (typeof header === 'string') return header;
+    if (!header.exists) {
+      const staleRefusal = refuseStale(0, this.stateBits());
+      if (staleRefusal !== null) return staleRefusal;
+      return { name: sha, isFunction: false, keys, mayWrite: !readsOnly, ignoresMemory: false, crossesSlots: true };
+    }
+    return this.checkFlags({ name: sha, isFunction: false, keys, flags: header.flags, readsOnly });
+  }
+
+  /** Checks the flags of a script against the state of the server. */
+  private checkFlags(asked: {
+    name: string;
+    isFunction: boolean;
+    keys: number;
+    flags: ReadonlySet<string>;
+    readsOnly: boolean;
+  }): Called | string {
+    const { flags, name, isFunction, keys } = asked;
+    const mayWrite = !flags.has('no-writes');
+    const ignoresMemory = flags.has('allow-oom') || !mayWrite;
+    if (this.executor.ctx.splitsBySlot && flags.has('no-cluster')) return NO_CLUSTER;
+    if (asked.readsOnly && mayWrite) return WRITES_IN_RO;
+    const staleFlag = flags.has('allow-stale') ? FLAG.stale : 0;
+    const refusal = mayWrite
+      ? refuseByFlags(FLAG.write | staleFlag, this.facts, this.stateBits())
+      : refuseStale(staleFlag, this.stateBits());
+    if (refusal !== null) return refusal;
+    if (!ignoresMemory && this.facts.overMemory()) return OOM_SCRIPT;
+    const growthRefusal = ignoresMemory ? null : this.facts.refuseGrowth();
+    if (growthRefusal !== null) return growthRefusal;
+    return { name, isFunction, keys, mayWrite, ignoresMemory, crossesSlots: flags.has('allow-cross-slot-keys') };
+  }
+
+  /** As in Redis, a script that has read any key has read all keys that it declares. Other keys that it read are tracked, too. */
+  private trackDeclared(called: Called, args: Args): void {
+    const { executor } = this;
+    for (let arg = FIRST_KEY; arg < FIRST_KEY + called.keys; arg++) {
+      const shard = executor.router.locateAhead(args, arg);
+      if (shard >= 0) executor.ctx.reads!.record(shard, args.keyHash, args.buf, args.starts[arg], args.ends[arg]);
+    }
+    args.located = 0;
+  }
+
+  // ---- the run
+
+  private execute(session: Session, called: Called, args: Args, reply: ReplyWriter): void {
+    const { executor, server } = this;
+    const { ctx } = executor;
+    const { db } = session;
+    const { isExecuting, parked } = session;
+    const { store, engine } = this.runtime;
+    this.session = session;
+    this.called = called;
+    this.calledArgs = args;
+    this.restart = this.wrote = this.reads = false;
+    this.isStale = refuseStale(0, this.stateBits()) !== null;
+    ctx.placement?.beginScript(declaredSlot(called, args), called.crossesSlots, this.latchForPlacement);
+    ctx.session = session;
+    ctx.isBatch = ctx.inScript = true;
+    if (!isExecuting) session.executionMicros = 0;
+    session.isExecuting = true;
+    store.begin(server.thread, called.isFunction ? RUNS.function : RUNS.script, server.uptimeMs());
+    const mark = reply.mark();
+    const outcome = called.isFunction
+      ? engine.callFunction(called.name, args, FIRST_KEY, called.keys, reply)
+      : engine.run(called.name, args, FIRST_KEY, called.keys, reply);
+    store.end(server.thread);
+    ctx.inScript = false;
+    this.setReplicated(true);
+    session.db = db;
+    session.isExecuting = isExecuting;
+    session.parked = parked;
+    this.session = null;
+    if (this.restart) return;
+    this.isErrorCounted = engine.error.isCounted;
+    if (this.reads) this.trackDeclared(called, args);
+    if (outcome === OUTCOME.done) return;
+    reply.rewind(mark);
+    reply.error(this.errorOf(engine, called, outcome));
+  }
+
+  private errorOf(engine: ScriptEngine, called: Called, outcome: number): string {
+    const { text, line: at } = engine.failure;
+    const chunk = called.isFunction ? 'user_function' : 'user_script';
+    const message = outcome === OUTCOME.failed ? text : KILLED;
+    const line = at > 0 ? at : this.lineOfTailCall(called);
+    const location = line > 0 ? `, on @${chunk}:${line}.` : '';
+    return `${message} script: ${called.name}${location}`;
+  }
+
+  /** Returns the last line with a tail call (`return redis.call(…)`), or 0. The engine does not know the line of such a call. */
+  private lineOfTailCall({ isFunction, name }: Called): number {
+    const source = isFunction ? this.runtime.libraries.codeOf(name) : this.runtime.sourceOf(name);
+    if (source === undefined) return 0;
+    const start = Math.max(source.length - MAX_SEARCHED_BYTES, 0);
+    const lines = source.toString('latin1', start).split('\n');
+    const returnsCall = (line: string): boolean => {
+      const at = line.search(/\breturn\b/);
+      return at >= 0 && /\b(redis\.|call\b|pcall\b)/.test(line.slice(at));
+    };
+    let line = lines.findLastIndex(returnsCall) + 1;
+    if (line > 0) for (let i = 0; i < start; i++) if (source[i] === NEWLINE) line++;
+    return line;
+  }
+
+  // ---- ScriptHost
+
+  find(args: Args): Command | null {
+    return this.executor.commands.lookupName(args);
+  }
+
+  call(args: Args, reply: ReplyWriter, known?: KnownCommand | null): boolean {
+    if (args.count === 0) {
+      reply.error(NO_ARGUMENTS);
+      return true;
+    }
+    if (this.runtime.store.isKilled(this.server.thread)) return false;
+    const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);
+    const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);
+    if (refusal !== null || command === null) {
+      if (this.restart) return false;
+      if (command !== null) this.server.commandStats.rejected(command.id);
+      reply.error(refusal!);
+      this.server.errorStats.count(reply.buf, 1, reply.pos);
+      return true;
+    }
+    const session = this.session!;
+    const { log } = this.server.pushes;
+    if (log.anyMonitor) feedMonitors(log, session, command, args, true);
+    const start = reply.pos;
+    const { timing } = this;
+    const began = --timing.countdown[command.id] < 0 ? timing.begin(command.id) : 0;
+    if (command.isWrite && !this.markWrite()) return false;
+    if (command.session !== null) {
+      // A published message cannot be undone.
+      if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
+      runNestedSessionCommand(session, command, args, reply);
+    } else if (!this.runData(command, args, reply)) return this.startAgain();
+    if (began !== 0) timing.endNested(command, began);
+    countCall(this.server, command, reply, start, false);
+    this.counters[COUNTER.commandsProcessed]++;
+    session.newCommands++;
+    return true;
+  }
+
+  /** Runs a data command. Returns false if it needs a shard whose latch is busy, or a locked key. */
+  private runData(command: Command, args: Args, reply: ReplyWriter): boolean {
+    const { executor, atomicBatch } = this;
+    const { ctx } = executor;
+    const session = this.session!;
+    if (ctx.reads !== null && ctx.reads.readerWorker >= 0 && (command.flagBits & FLAG.readonly) !== 0)
+      this.reads = true;
+    if (command.firstKey > 0 && command.firstKey < args.count) this.recentKeys.locate(args, command.firstKey);
+    // Inside EXEC, the replies of earlier commands may still wait for their long values.
+    const { pinned } = executor.large;
+    let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
+    if (outcome === NEEDS_LATCHES) {
+      if (!this.latchMore(ctx.held, ctx.heldCount)) return false;
+      outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
+      if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
+    }
+    if (atomicBatch.hasMetLock && this.undoable) return false;
+    // The script reads the reply now, so it must be complete.
+    if (executor.large.active) executor.large.finish(reply, pinned);
+    return true;
+  }
+
+  private latchMore(shards: Int32Array, count: number): boolean {
+    const { atomicBatch } = this;
+    const before = atomicBatch.latchedCount;
+    if (!atomicBatch.tryLatchMore(shards, count)) return false;
+    for (let i = before; i < atomicBatch.latchedCount; i++) this.capture(atomicBatch.latched[i]);
+    return true;
+  }
+
+  private latchShard(shard: number): boolean {
+    return this.atomicBatch.holds(shard) || this.latchMore(Int32Array.of(shard), 1) || this.startAgain();
+  }
+
+  private refuseByPlacement(command: Command, args: Args): string | null {
+    const { ctx } = this.executor;
+    return ctx.placement === null || ctx.obeysUpstream
+      ? null
+      : ctx.placement.checkScriptCall(this.session!, command, args);
+  }
+
+  private readonly latchForPlacement = (shard: number): boolean => this.latchShard(shard);
+
+  private startAgain(): false {
+    this.restart = true;
+    return false;
+  }
+
+  /** Notes that the script writes. Returns false if it was killed a moment ago. */
+  private markWrite(): boolean {
+    return (this.wrote ||= this.runtime.store.markWrite(this.server.thread));
+  }
+
+  /** Returns the error if the script may not run this command now, or null. */
+  private refuse(command: Command | null, args: Args): string | null {
+    if (command === null || (command.isContainer && args.count >= 2)) return UNKNOWN_COMMAND;
+    if (!command.arityFits(args.count)) return WRONG_ARITY;
+    if ((command.flagBits & FLAG.noscript) !== 0 && !this.runtime.store.isFree) return NOT_IN_SCRIPTS;
+    if (command.isScript) return NOT_IN_SCRIPTS;
+    const session = this.session!;
+    const denial = refuseInScript(session, command, args);
+    if (denial !== null) return denial;
+    if (this.isStale && (command.flagBits & FLAG.stale) === 0) return STALE_COMMAND;
+    const called = this.called!;
+    // PUBLISH counts as a write, so that CLIENT PAUSE WRITE need not delay scripts that only read.
+    const changes = command.isWrite || (command.flagBits & FLAG.may_replicate) !== 0;
+    if (changes && !called.mayWrite) return NO_WRITES;
+    let flags = command.flagBits & (FLAG.write | FLAG.denyoom);
+    // After its first write a script is not stopped for lack of memory.
+    if (called.ignoresMemory || this.wrote) flags &= ~FLAG.denyoom;
+    // A script of the master has run there already, so nothing refuses its writes.
+    if (flags === 0 || this.executor.ctx.obeysUpstream) return null;
+    const { ctx, memory } = this.executor;
+    const refusal = refuseByFlags(flags | FLAG.stale, this.facts, this.stateBits());
+    if (refusal !== null || (flags & FLAG.denyoom) === 0 || ctx.memoryRules === null) return refusal;
+    return memory.rules.refusal(command, args, this.session!.db);
+  }
+
+  /** Returns the state without BUSY_BITS: slow scripts of other threads do not stop a script that has its latches. */
+  private stateBits(): number {
+    return this.facts.stateBits() & ~BUSY_BITS;
+  }
+
+  /**
+   * Mutes or unmutes the replication stream. The journal always has the commands: a later record could fail without them, and the data set would not
+   * load.
+   */
+  setReplicated(on: boolean): void {
+    const { stream } = this.executor.ctx.records;
+    if (stream !== null) stream.isMuted = !on;
+  }
+
+  runsOn(): boolean {
+    // Without a session a library is being loaded, and the engine limits its time.
+    if (this.session === null) return true;
+    this.whileRunning();
+    return !this.runtime.store.isKilled(this.server.thread);
+  }
+
+  get runningName(): string {
+    return this.called === null ? '' : this.called.name;
+  }
+
+  /** Publishes name and arguments of the running script, for FUNCTION STATS. */
+  describe(): void {
+    const args = this.calledArgs!;
+    // The description has no space for more words, or for longer ones.
+    const words = Array.from({ length: Math.min(args.count, TEXT_BYTES / 3) | 0 }, (_, i) =>
+      args.textPrefix(i, TEXT_BYTES),
+    );
+    this.runtime.store.describe(this.server.thread, this.runningName, words);
+  }
+
+  log(level: number, text: string): void {
+    this.scriptLog.write(level, text);
+  }
+
+  allows(args: Args): boolean | null {
+    const command = this.executor.commands.lookup(args);
+    if (command === null || command.isContainer) return null;
+    const users = [this.session?.user, this.session?.scriptUser ?? undefined];
+    // A library that is being loaded has no user.
+    return users.every(
+      (user) => user === undefined || findDryRunDenial(user, command, args, this.session!.db) === ALLOWED,
+    );
+  }
+
+  // ---- undo
+
+  private capture(shard: number): void {
+    if (this.undoable) this.batchUndo.capture(shard);
+  }
+
+  /** Makes the script begin with all latches from now on. */
+  private remember(name: string): void {
+    if (this.undeclaredLength > MAX_UNDECLARED_LENGTH) {
+      this.undeclared.clear();
+      this.undeclaredLength = 0;
+    }
+    this.undeclaredLength += name.length;
+    this.undeclared.add(name);
+  }
+}

@@ -1,0 +1,308 @@
+/**
+ * MULTI … EXEC: queues the commands, and runs them as one atomic batch on the client's thread.
+ *
+ *   collect the shards of all commands and watched keys ──► latch them, all or none ──► was a watched key modified? then reply null
+ *   ──► end the watches ──► run command after command ──► publish one transaction, notify clients, release
+ *
+ * Invariant 1: a transaction that waits for latches holds none and has changed nothing (rule "wait without latches", rule "decide under the
+ *              latch").
+ * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs there after the latches
+ *              are released, and its reply is put in its place later (ReplyWithGaps).
+ */
+
+import { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { type Command, withHandlers } from '../../api/command.ts';
+import { databaseAfter } from '../../api/session/permission.ts';
+import type { ServerContext, Session } from '../../api/session/session.ts';
+import type { Transaction } from '../../api/session/transaction.ts';
+import { DONE, type Verdict } from '../../api/session/verdict.ts';
+import type { SplicedReply } from '../../api/session/waiting.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import { AtomicBatch } from './atomic-batch.ts';
+import { countCall } from '../call-statistics.ts';
+import { runNestedSessionCommand } from '../command-failures.ts';
+import type { CommandTiming } from '../command-timing.ts';
+import type { Executor } from '../executor.ts';
+import type { GateFacts } from '../gate.ts';
+import type { ClientViews } from '../modes/client-views.ts';
+import { SessionModes } from '../modes/session-modes.ts';
+import { feedMonitors } from '../monitor-feed.ts';
+import { refuseInExec } from '../rights.ts';
+import type { Scripts } from './scripts.ts';
+import type { Watches } from './watches.ts';
+
+const NO_BYTES = Buffer.alloc(0);
+
+export const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
+
+/** Returns the error for the case that EXEC itself is refused. */
+export function execRefused(refusal: string): string {
+  return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
+}
+
+/** Lets an EXEC end at a command and take back the commands before it. All methods are called under the latches. */
+export interface TransactionGuard {
+  begin(transaction: Transaction): void;
+  /** Judges the command whose reply begins at `replyAt`. After false `undo` follows, else at the end `keep`. */
+  accepts(command: Command, replyAt: number): boolean;
+  keep(): void;
+  undo(): void;
+}
+
+/** A position in the reply of EXEC whose answer comes later. */
+interface Gap {
+  readonly position: number;
+  readonly isDeferred: boolean;
+  answer: Buffer | null;
+}
+
+class ReplyWithGaps implements SplicedReply {
+  private readonly executor: Executor;
+  private readonly pieces: Buffer[];
+  private readonly gaps: Gap[];
+  private readonly shards: readonly number[];
+  private readonly changed: readonly number[];
+  private readonly failures: number | undefined;
+  private expectsDeferred = false;
+
+  /** `pieces` has the reply before, between and after the gaps. `shards` are the shards that it shows, and `changed` is as in Transactions. */
+  constructor(
+    executor: Executor,
+    pieces: Buffer[],
+    gaps: Gap[],
+    shards: readonly number[],
+    changed: readonly number[],
+  ) {
+    this.executor = executor;
+    this.pieces = pieces;
+    this.gaps = gaps;
+    this.shards = shards;
+    this.changed = changed;
+    this.failures = executor.batch.replies?.failures;
+  }
+
+  show(start: number): void {
+    const { executor } = this;
+    for (const shard of this.shards) executor.batch.touch(shard);
+    if (this.changed.length > 0) executor.batch.wrote = true;
+    executor.batch.written.addElements(start, this.changed);
+    const { replies } = executor.batch;
+    if (replies === null) return;
+    for (const shard of this.shards) replies.recordUse(shard);
+    replies.addLateExec(start);
+  }
+
+  expectDeferred(): void {
+    this.expectsDeferred = true;
+  }
+
+  fill(answer: Buffer): Buffer | null {
+    const { gaps } = this;
+    const gap = gaps.find((one) => one.answer === null && one.isDeferred === this.expectsDeferred)!;
+    gap.answer = Buffer.from(answer);
+    this.expectsDeferred = false;
+    if (gaps.some((one) => one.answer === null)) return null;
+    const isLost = this.shards.length > 0 && this.failures !== this.executor.batch.replies?.failures;
+    return isLost
+      ? this.executor.batch.replies!.unknownOutcome
+      : Buffer.concat(this.pieces.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
+  }
+}
+
+/** Queues the commands after MULTI and runs EXEC, for the clients of one thread. */
+export class Transactions {
+  private readonly server: ServerContext;
+  private readonly watches: Watches;
+  private readonly executor: Executor;
+  readonly atomicBatch: AtomicBatch;
+  readonly modes: SessionModes;
+  /** The script runner. The dispatcher sets it. */
+  scripts: Scripts | null = null;
+  private readonly reply: ReplyWriter;
+  private readonly timing: CommandTiming;
+  private readonly counters: Float64Array;
+  /** The command that EXEC runs. */
+  private readonly args = new Args();
+  /** The gaps in the reply of the running EXEC. */
+  private readonly gaps: Gap[] = [];
+  /** Commands of the running EXEC whose replies acknowledge a change. */
+  private readonly changed: number[] = [];
+
+  constructor(parts: {
+    server: ServerContext;
+    facts: GateFacts;
+    readViews: ClientViews;
+    watches: Watches;
+    executor: Executor;
+    reply: ReplyWriter;
+    timing: CommandTiming;
+    counters: Float64Array;
+  }) {
+    this.server = parts.server;
+    this.watches = parts.watches;
+    this.executor = parts.executor;
+    this.atomicBatch = new AtomicBatch(parts.executor);
+    this.modes = new SessionModes({ ...parts, atomicBatch: this.atomicBatch });
+    this.reply = parts.reply;
+    this.timing = parts.timing;
+    this.counters = parts.counters;
+  }
+
+  /** Queues a command and replies QUEUED. `flags` are those of the command and its script (script-flags.ts). */
+  queue(session: Session, transaction: Transaction, command: Command, args: Args, flags: number): void {
+    this.atomicBatch.markShards(command, args, transaction.shards);
+    transaction.queue(command, args, flags);
+    if (command.session !== null) transaction.db = databaseAfter(session, command, args, transaction.db);
+    // `args` is used again for the next command.
+    args.located = 0;
+    this.server.clients.setQueued(session.record, transaction.count, transaction.bytes);
+    this.reply.queued();
+  }
+
+  /**
+   * Runs EXEC. After DONE the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE are as in `Executor.execute`, `waits` and
+   * `priority` as in `AtomicBatch.latchCollected`. A transaction that its `guard` undoes has no reply.
+   */
+  run(
+    session: Session,
+    exec: Command,
+    waits: boolean,
+    priority: boolean,
+    guard: TransactionGuard | null = null,
+  ): Verdict {
+    const { executor, atomicBatch, reply, watches } = this;
+    const transaction = session.multi!;
+    if (transaction.aborted) {
+      session.leave();
+      reply.error(EXECABORT);
+      return DONE;
+    }
+    this.collect(session, transaction);
+    const modes = session.hasMode ? this.modes : null;
+    modes?.begin(session, exec, null);
+    const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, waits, priority);
+    if (outcome !== DONE) return outcome;
+    if (atomicBatch.hasLocks && executor.locks.stopTransaction(transaction)) return atomicBatch.waitForLocks();
+    const mark = reply.pos;
+    const broken = watches.broken(session, executor.ctx.nowMs);
+    // The null reply shows that a watched key has changed.
+    if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
+    watches.endLatched(session);
+    if (modes?.answers(reply)) {
+      atomicBatch.releaseLatches();
+    } else if (broken || modes?.hasConflict()) {
+      reply.nullArray();
+      modes?.finish(reply, mark);
+      atomicBatch.end(reply, exec, mark);
+    } else if (!this.runAll(session, transaction, guard)) {
+      reply.rewind(mark);
+      atomicBatch.abandon();
+    } else {
+      modes?.finish(reply, mark, this.gaps.length === 0);
+      if (!atomicBatch.end(reply, exec, mark)) this.changed.length = 0;
+      session.applyDeferredSettings();
+      // The connection of a cut reply is closed, and does not wait for the missing parts.
+      if (this.gaps.length > 0 && !reply.isCut) this.detachReply(session, mark);
+      else executor.batch.written.addElements(mark, this.changed);
+    }
+    modes?.endTransaction();
+    session.endMulti();
+    return DONE;
+  }
+
+  private collect(session: Session, transaction: Transaction): void {
+    const { atomicBatch } = this;
+    atomicBatch.beginCollecting();
+    for (const { shard } of session.watched) atomicBatch.collectShard(shard);
+    atomicBatch.collectMarked(transaction.shards);
+  }
+
+  /** Returns false if the guard has undone the transaction. */
+  private runAll(session: Session, transaction: Transaction, guard: TransactionGuard | null): boolean {
+    const { executor, reply } = this;
+    const { args } = this;
+    const { commands } = transaction;
+    const parked = session.parked;
+    let at = 0;
+    this.gaps.length = this.changed.length = 0;
+    session.isExecuting = true;
+    session.executionMicros = 0;
+    executor.ctx.isBatch = commands.length > 1 || session.hasMode;
+    executor.ctx.session = session;
+    reply.array(commands.length);
+    guard?.begin(transaction);
+    let isAccepted = true;
+    for (let i = 0; i < commands.length && isAccepted; i++) {
+      session.parked = false;
+      const start = reply.pos;
+      at = transaction.load(at, args);
+      const command = withHandlers(commands[i]);
+      const rejection = transaction.rejected?.get(i);
+      if (rejection !== undefined) reply.error(rejection);
+      const hasRun = rejection === undefined && this.runCommand(session, command, args);
+      if (session.parked && reply.pos === start) {
+        const position = start + executor.large.insertedBytes;
+        this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
+      }
+      if (hasRun && this.hasChanged(command)) this.changed.push(i);
+      isAccepted = guard === null || guard.accepts(command, start);
+    }
+    if (isAccepted) guard?.keep();
+    else guard!.undo();
+    session.parked = parked;
+    session.isExecuting = false;
+    // Long arguments must not stay in memory.
+    args.buf = NO_BYTES;
+    args.shrink(0);
+    return isAccepted;
+  }
+
+  /** Returns true if the reply of the last command acknowledges a change. It does not if it hands out data, as LPOP does. */
+  private hasChanged(command: Command): boolean {
+    const { ctx } = this.executor;
+    if (command.isScript) return this.scripts!.wrote;
+    return command.run !== null && command.isWrite && !command.handsOut && (ctx.dirty > 0 || ctx.hasExplicitEffects);
+  }
+
+  /** Runs a queued command. Returns false if the client may no longer run it. */
+  private runCommand(session: Session, command: Command, args: Args): boolean {
+    const { atomicBatch, reply, timing } = this;
+    const start = reply.pos;
+    const began = --timing.countdown[command.id] < 0 ? timing.begin(command.id) : 0;
+    this.counters[COUNTER.commandsProcessed]++;
+    session.newCommands++;
+    const { pushes, hotKeys } = this.server;
+    const { log } = pushes;
+    // Its request was counted with the reply QUEUED.
+    if (hotKeys.isActive) hotKeys.begin(0);
+    if (log.anyMonitor) feedMonitors(log, session, command, args);
+    const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args, session.db);
+    if (refusal !== null) {
+      reply.error(refusal);
+    } else if (command.isScript) {
+      this.scripts!.runInside(session, command, args, reply);
+    } else if (command.session !== null) {
+      runNestedSessionCommand(session, command, args, reply);
+      // CLIENT TRACKING and CACHING affect the next commands.
+      pushes.reads.begin(session, session.tracks);
+    } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
+      throw new Error(`${command.fullName} needs a shard that EXEC has not latched`);
+    }
+    if (began !== 0) timing.end(command, args, began, session);
+    if (hotKeys.isActive) hotKeys.end(command, args, reply.pos - start);
+    countCall(this.server, command, reply, start, command.isScript && this.scripts!.isErrorCounted);
+    return refusal === null;
+  }
+
+  /** Removes a reply with gaps from the buffer; the session waits for the missing parts. */
+  private detachReply(session: Session, mark: number): void {
+    const { reply, executor, changed } = this;
+    const gaps = this.gaps.splice(0);
+    const edges = [mark, ...gaps.map(({ position }) => position), reply.pos];
+    const pieces = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
+    reply.rewind(mark);
+    const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
+    session.spliced = new ReplyWithGaps(executor, pieces, gaps, shards, changed.slice());
+  }
+}

@@ -1,0 +1,366 @@
+/**
+ * Evicts keys while the data exceeds maxmemory or what the container leaves, or the keys of a memory rule exceed its limit. Runs before commands,
+ * without their latches.
+ *
+ *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
+ *
+ * Invariant 1: it only tries latches, and holds one at a time, for some microseconds. If they are busy, or after some time, the command goes
+ *              on, and a periodic task continues. The task leaves the processor to others in between: a thread that always runs is suspended
+ *              by the system at any moment, also while it holds a latch that others wait for.
+ * Invariant 2: large values and flushed databases are freed in steps. Until they are, no key is evicted and no write is rejected. A write
+ *              that would be rejected frees them itself, for as long as that takes.
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
+import { LIFE_EVENT } from '../../../storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { FREE_WORK, type Room, type ShardLimits } from '../../api/budget.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import type { MemoryRules } from '../../api/rules/memory-rules.ts';
+import { FLAG } from '../../api/spec/spec.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import type { Executor } from '../executor.ts';
+import { KeySampler } from './key-sampler.ts';
+import type { MemoryBudget, MemoryLimit } from './memory-budget.ts';
+
+/** Evicting somewhat more than needed frees enough memory for several commands. */
+const MAX_SPARE_BYTES = 1024;
+const SPARE_SHARE = 1024;
+/** Blocks freed between two checks of the used memory. */
+const STEPS = 64;
+/** Evictions until the latch is released for others, and the clock is read. */
+const EVICTIONS_PER_HOLD = 8;
+/** A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is exceeded. */
+const BUSY_TIMEOUT_MS = 10;
+/** Indexes follow the writes with a delay, so they may pass a limit by this share. Otherwise no full server could answer queries. */
+const DERIVED_SHARE = 1 / 16;
+/** A key that waits to be indexed is taken to need up to this much. */
+const DERIVED_BYTES_PER_KEY = 64 * 1024;
+/** A write helps the indexes for this long. */
+const HELP_MS = 10;
+/**
+ * After a step with this much work, writes do not help for several times its duration, so that other clients are served.
+ * The work decides, and not the time: a thread that the system has suspended would rest, too, while writes fill the memory.
+ */
+const HARD_STEP_WORK = FREE_WORK / 8;
+const REST_FACTOR = 4;
+/** A single value can take this share of a limit. Tables and the rounding of blocks need the rest. */
+const VALUE_SHARE = 15 / 16;
+const NO_LIMIT = Number.POSITIVE_INFINITY;
+
+// These are the outcomes of an attempt to evict.
+const EVICTED = 0;
+const BUSY = 1;
+const NOTHING = 2;
+/** There are keys to evict, but no sample had one yet. */
+const SEARCHING = 3;
+
+interface Eviction {
+  readonly limit: MemoryLimit;
+  readonly keys: KeySampler;
+}
+
+/** Evicts keys on one thread, to keep the data within maxmemory and the limits of memory rules. */
+export class Evictor implements ShardLimits {
+  /** True with the setting `replica-ignore-maxmemory no`. */
+  evictsOnReplica = false;
+  /** The setting maxmemory-samples. */
+  samples = 5;
+  /** Milliseconds for which a command can be delayed. */
+  timeoutMs = 0.5;
+  /** Memory is still to be freed: call `ensureCapacity` again in about a millisecond. */
+  isBehind = false;
+  /** A feature sets this. It does one step for the keys that wait to be indexed, and returns false if it could do none. */
+  indexSome: (() => boolean) | null = null;
+  private restsUntilMs = 0;
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly budget: MemoryBudget;
+  private readonly uptimeMs: () => number;
+  private readonly recordMs: (ms: number) => void;
+  /** The eviction for maxmemory. */
+  private readonly general: Eviction;
+  private policy: EvictionPolicy | null = null;
+  /** The eviction for each memory rule. */
+  private byRule: readonly Eviction[] = [];
+  private rules: MemoryRules | null = null;
+  /** The shard whose latch is held, or -1. */
+  private latched = -1;
+
+  /** `recordMs` gets the duration of each eviction cycle. */
+  constructor(executor: Executor, uptimeMs: () => number, recordMs: (ms: number) => void) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.budget = executor.memory;
+    this.general = { limit: executor.memory, keys: new KeySampler(this.ctx, null) };
+    this.uptimeMs = uptimeMs;
+    this.recordMs = recordMs;
+  }
+
+  /** Sets the policy of maxmemory, which is also that of rules without their own. */
+  setPolicy(policy: EvictionPolicy): void {
+    this.policy = policy;
+    this.budget.canEvict = policy.choice !== CHOICE.none;
+    this.general.keys.setPolicy(policy);
+    this.followRules(true);
+  }
+
+  /** Adopts changed memory rules. `all` means that the general policy has changed. */
+  private followRules(all: boolean): void {
+    const { ctx, budget } = this;
+    ctx.refreshRules();
+    const hasChanged = budget.rules.follow(ctx.memoryRules);
+    if (hasChanged) this.byRule = budget.rules.limits.map((limit) => ({ limit, keys: new KeySampler(ctx, limit) }));
+    this.rules = ctx.memoryRules;
+    if (!hasChanged && !all) return;
+    for (const [i, { keys, limit }] of this.byRule.entries()) {
+      keys.setPolicy(budget.rules.limits[i].policy ?? this.policy!);
+      limit.canEvict = keys.choice !== CHOICE.none;
+    }
+  }
+
+  /** Works like ensureCapacity, before a command of a client in database `db`. Reads are not delayed, unless their steps may build an index. */
+  ensureCapacityFor(command: Command, args: Args, db: number): void {
+    if ((command.flagBits & FLAG.readonly) !== 0 && !command.hasSteps) return;
+    if (this.indexSome !== null && (command.flagBits & FLAG.denyoom) !== 0) this.helpIndexes(this.indexSome);
+    this.ensureCapacity();
+    if (!this.isBehind) return;
+    // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
+    const isBatch = command.isScript || command.runsTransaction;
+    if (!isBatch && (command.flagBits & FLAG.denyoom) === 0) return;
+    const { budget } = this;
+    this.freeWhile(
+      () =>
+        (!budget.canEvict && budget.isExceeded()) ||
+        (isBatch ? budget.rules.hasFullLimit() : budget.rules.fullLimit(command, args, db) !== null),
+    );
+  }
+
+  /**
+   * Near a limit, lets the indexes catch up before a write. Otherwise writes would be taken up to the limit, and leave no room for the indexes of
+   * the last ones.
+   */
+  private helpIndexes(indexSome: () => boolean): void {
+    if (!this.budget.isLimited || this.ctx.inScript || !this.isBacklogTooLong()) return;
+    const beganMs = this.uptimeMs();
+    if (beganMs < this.restsUntilMs) return;
+    do {
+      this.ensureCapacity();
+      if (!indexSome()) return;
+      if (this.ctx.budget.work >= HARD_STEP_WORK) {
+        const endMs = this.uptimeMs();
+        this.restsUntilMs = endMs + REST_FACTOR * (endMs - beganMs);
+        return;
+      }
+    } while (this.uptimeMs() < beganMs + HELP_MS && this.isBacklogTooLong());
+  }
+
+  private isBacklogTooLong(): boolean {
+    if (this.ctx.scripting!.store.definitionBytes === 0) return false;
+    let bytes = 0;
+    for (const { index } of this.ctx.spaces) bytes += (index?.pending ?? 0) * DERIVED_BYTES_PER_KEY;
+    const isThreatened = (limit: MemoryLimit): boolean => limit.isExceeded(bytes - limit.maxBytes * DERIVED_SHARE);
+    return bytes > 0 && (isThreatened(this.budget) || this.budget.rules.limits.some(isThreatened));
+  }
+
+  /** Evicts keys, if needed, until `bytes` more would fit. The caller holds no latch. */
+  ensureCapacity(bytes = 0): void {
+    this.isBehind = false;
+    const { budget, ctx } = this;
+    if (!budget.isLimited) return;
+    const idleBits = LOADING_BITS | WAIT_BITS | (this.evictsOnReplica ? 0 : STATE.replica);
+    // If a script runs on this thread, it is using the context.
+    if (ctx.inScript || (ctx.process![PROCESS.state] & idleBits) !== 0) return;
+    this.followRules(false);
+    for (const eviction of this.byRule) if (eviction.limit.isExceeded()) this.evictFor(eviction, 0);
+    if (budget.isExceeded(bytes)) this.evictFor(this.general, bytes);
+  }
+
+  private evictFor(eviction: Eviction, bytes: number): void {
+    const { limit, keys } = eviction;
+    limit.canEvict = keys.choice !== CHOICE.none;
+    if (!limit.canEvict && !this.ctx.spaces.some((ks) => ks.hasDropped)) return;
+    const began = this.uptimeMs();
+    const spare = Math.min(MAX_SPARE_BYTES, limit.maxBytes / SPARE_SHARE);
+    this.evictUntil(eviction, bytes + spare, began + this.timeoutMs);
+    this.leave();
+    this.recordMs(this.uptimeMs() - began);
+  }
+
+  /** Returns true if `bytes` more fit, for any key, and no index must catch up first. Evicts for maxmemory first if that is needed. */
+  hasCapacity(bytes: number): boolean {
+    if (!this.budget.isLimited) return true;
+    if (this.isBacklogTooLong()) return false;
+    if (!this.isBehind) this.ensureCapacity(bytes);
+    const { budget } = this;
+    return !budget.isExceeded(bytes) && !budget.rules.isExceeded(bytes) && !budget.isContainerFull(bytes);
+  }
+
+  maxBytesOf(rule: number): number {
+    const { budget } = this;
+    if (!budget.isLimited) return NO_LIMIT;
+    const ruleBytes = rule < 0 ? 0 : (this.ctx.memoryRules?.rules[rule]?.maxBytes ?? 0);
+    return (
+      VALUE_SHARE *
+      Math.min(budget.maxBytes || NO_LIMIT, ruleBytes || NO_LIMIT, budget.container.limitBytes || NO_LIMIT)
+    );
+  }
+
+  roomFor(rule: number): Room {
+    const { budget } = this;
+    if (!budget.isLimited) return 'now';
+    if (!this.evictsOnReplica && (this.ctx.process![PROCESS.state] & STATE.replica) !== 0)
+      return budget.isContainerFull() ? 'none' : 'now';
+    this.followRules(false);
+    const general = budget.isContainerFull() || this.isFarOver(budget) ? this.roomAfterEviction(budget) : 'now';
+    const limit = rule < 0 ? undefined : budget.rules.limits[rule];
+    const own = limit !== undefined && this.isFarOver(limit) ? this.roomAfterEviction(limit) : 'now';
+    return general === 'none' || own === 'now' ? general : own;
+  }
+
+  private isFarOver(limit: MemoryLimit): boolean {
+    return limit.maxBytes !== 0 && limit.isExceeded(-limit.maxBytes * DERIVED_SHARE);
+  }
+
+  private roomAfterEviction(limit: MemoryLimit): Room {
+    if (this.ctx.spaces.some((ks) => ks.hasDropped)) return 'soon';
+    // A transaction cannot wait for evictions, so it may go on to twice the limit.
+    return limit.canEvict && !(this.ctx.isBatch && limit.isExceeded(-limit.maxBytes)) ? 'soon' : 'none';
+  }
+
+  private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {
+    for (let evictions = 1; limit.isExceeded(bytes); evictions++) {
+      let outcome = this.freeDropped();
+      const hasFreed = outcome === EVICTED;
+      if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys);
+      if (outcome === NOTHING) limit.canEvict = false;
+      if (outcome === NOTHING) return;
+      const isPause = hasFreed || evictions % EVICTIONS_PER_HOLD === 0;
+      if (isPause) this.leave();
+      if (outcome === BUSY || (isPause && this.uptimeMs() > endMs)) {
+        this.isBehind = true;
+        return;
+      }
+    }
+  }
+
+  // ---- latches
+
+  private enter(shard: number): boolean {
+    if (this.latched === shard) return true;
+    this.leave();
+    const { ctx, executor } = this;
+    const latch = executor.latching.latches[shard];
+    if (!latch.tryAcquire()) return false;
+    // Blocked clients must be served first.
+    if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0) {
+      latch.release();
+      return false;
+    }
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    ctx.begin(ctx.args, ctx.reply, 0, executor.enterShards(), true);
+    // New rules may protect the keys that were sampled.
+    if (ctx.memoryRules !== this.rules) {
+      latch.release();
+      return false;
+    }
+    ctx.writes = false;
+    this.latched = shard;
+    return true;
+  }
+
+  private leave(): void {
+    if (this.latched < 0) return;
+    this.ctx.stageEffects(null);
+    this.executor.publish();
+    this.executor.latching.latches[this.latched].release();
+    this.latched = -1;
+  }
+
+  // ---- freeing
+
+  /**
+   * Frees a part of the values that were deleted before. Returns EVICTED if it has, BUSY if their shards are busy, and NOTHING if there are none. It
+   * also does so during a snapshot: if their memory stayed in use until its end, all other keys would be evicted for it.
+   */
+  private freeDropped(): number {
+    let outcome = NOTHING;
+    for (const ks of this.ctx.spaces) {
+      if (!ks.hasDropped) continue;
+      outcome = BUSY;
+      if (!this.enter(ks.shard)) continue;
+      ks.freeDropped(STEPS);
+      return EVICTED;
+    }
+    return outcome;
+  }
+
+  /** Frees deleted values until `isFull` returns false or none is left. Other threads get the latches in between. */
+  private freeWhile(isFull: () => boolean): void {
+    let progressMs = this.uptimeMs();
+    while (isFull()) {
+      const outcome = this.freeDropped();
+      this.leave();
+      if (outcome === EVICTED) progressMs = this.uptimeMs();
+      else if (outcome === NOTHING || this.uptimeMs() - progressMs > BUSY_TIMEOUT_MS) return;
+    }
+  }
+
+  private evictOne(keys: KeySampler): number {
+    const { pool } = keys;
+    const { rules } = this.budget;
+    // Earlier candidates would make old keys more likely.
+    if (keys.choice === CHOICE.random) pool.clear();
+    let outcome = keys.needsSamples() ? this.sampleShards(keys) : EVICTED;
+    if (outcome === EVICTED) outcome = SEARCHING;
+    for (let candidate = pool.take(); candidate !== null; candidate = pool.take()) {
+      const { shard } = candidate;
+      if (!this.enter(shard)) {
+        outcome = BUSY;
+        continue;
+      }
+      if (!this.ctx.leads(shard)) continue;
+      const ks = this.ctx.spaces[shard];
+      const h = ks.find(candidate.db, candidate.hash, candidate.key, 0, candidate.keyBytes);
+      if (h === 0 || !keys.isAllowed(ks, candidate.db, h, rules) || keys.wasUsed(ks, h, candidate)) continue;
+      if (this.ctx.records.isBehind(shard, this.ctx.monotonicMs)) return BUSY;
+      this.remove(ks, candidate.db, h);
+      return EVICTED;
+    }
+    return outcome;
+  }
+
+  private remove(ks: Keyspace, db: number, h: number): void {
+    const { ctx } = this;
+    ks.key(h);
+    const record = ctx.recordOnEntry(ks, db, h, 2);
+    record.argText('DEL');
+    record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+    ks.key(h);
+    ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.evicted);
+    const isIndexed = db === 0 && ks.index?.followsType(ks.typeOf(h)) === true;
+    const indexedKey = isIndexed ? Buffer.from(ks.kBuf.subarray(ks.kStart, ks.kEnd)) : null;
+    ks.remove(db, h);
+    if (indexedKey !== null) ks.index!.dropKey?.(indexedKey);
+    ctx.counters[COUNTER.evictedKeys]++;
+  }
+
+  /** Samples a random shard, or the next one that has candidates. Returns NOTHING if no shard has any. */
+  private sampleShards(keys: KeySampler): number {
+    const { ctx, budget } = this;
+    const { shards } = ctx;
+    const first = ctx.random32() % shards;
+    let outcome = NOTHING;
+    for (let i = 0; i < shards; i++) {
+      const shard = (first + i) % shards;
+      if (!ctx.leads(shard)) continue;
+      if (!this.enter(shard)) outcome = BUSY;
+      else if (keys.sample(ctx.spaces[shard], this.samples, budget.rules)) return EVICTED;
+    }
+    return outcome;
+  }
+}

@@ -1,0 +1,175 @@
+/** The choice of keys for eviction. */
+
+import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
+import { USAGE } from '../../../storage/keyspace/key-usage.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { isMarkerKey, isSessionKey } from '../../../storage/keyspace/own-keys.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { type Candidate, EvictionPool } from './eviction-pool.ts';
+import type { RuleLimit, RuleLimits } from './rule-limits.ts';
+
+/** More samples would not make the choice better. */
+const MAX_SAMPLES = 64;
+/**
+ * Evictions that share their samples. Nearly every sampled key is a cache miss. The processor waits for many misses at once, but only if there is
+ * nothing else to do between them.
+ */
+const EVICTIONS_PER_SAMPLING = 8;
+/** The max number of samples, of MAX_SAMPLES keys each, in one search for keys that the rules allow to evict. */
+const SEARCHES = 4;
+/** There is nothing to evict if no key was found after this number of samples for each key. */
+const SAMPLES_PER_KEY = 10;
+
+/**
+ * Finds the keys that a limit evicts: samples some of a shard at a time, and keeps the best candidates of all shards.
+ * One object per limit. It deletes nothing itself.
+ */
+export class KeySampler {
+  readonly pool = new EvictionPool();
+  private readonly ctx: CommandContext;
+  /** Only keys of this rule are evicted. If it is null, keys of all rules whose policies allow it are. */
+  private readonly own: RuleLimit | null;
+  private readonly sampled = new Int32Array(MAX_SAMPLES);
+  private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
+  /** Usage mode for which the candidates were scored. */
+  private usageMode: number = USAGE.recency;
+  /** Evictions that have their samples already. */
+  private prepared = 0;
+  /** The result of `load`, which is stored only so that the loop is not optimized away. */
+  touched = 0;
+  /** Keys sampled since the last one that may be evicted. */
+  private missed = 0;
+  /** A sample had a key that is never evicted, so samples must be searched. */
+  private hasMetKept = false;
+
+  constructor(ctx: CommandContext, own: RuleLimit | null) {
+    this.ctx = ctx;
+    this.own = own;
+  }
+
+  get choice(): number {
+    return this.policy.choice;
+  }
+
+  setPolicy(policy: EvictionPolicy): void {
+    const { mode } = this.ctx.ks.usage;
+    const { choice, onlyVolatile } = this.policy;
+    // Scores of different policies cannot be compared.
+    if (choice !== policy.choice || onlyVolatile !== policy.onlyVolatile || mode !== this.usageMode) this.pool.clear();
+    this.policy = policy;
+    this.usageMode = mode;
+  }
+
+  /** Returns true if `sample` must be called before the next eviction. */
+  needsSamples(): boolean {
+    return --this.prepared < 0 || this.pool.isEmpty;
+  }
+
+  /** Adds keys of a shard to the pool. Returns false if there are none that may be evicted. */
+  sample(ks: Keyspace, samples: number, rules: RuleLimits): boolean {
+    const hasRules = rules.limits.length > 0;
+    if (hasRules && !this.mayHave(ks, rules.limits)) return false;
+    const evictions = this.choice === CHOICE.usage ? EVICTIONS_PER_SAMPLING : 1;
+    this.prepared = evictions - 1;
+    let found = false;
+    for (let db = 0; db < ks.databases; db++) {
+      if (this.own !== null && this.own.db >= 0 && this.own.db !== db) continue;
+      const keys = this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
+      if (keys === 0) continue;
+      const max = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MAX_SAMPLES);
+      const count = hasRules || this.hasMetKept ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
+      if (count > 0) this.missed = 0;
+      found ||= count > 0 || this.missed <= SAMPLES_PER_KEY * keys;
+      this.load(ks, count);
+      for (let i = 0; i < count; i++) this.offer(ks, db, this.sampled[i]);
+    }
+    return found;
+  }
+
+  /** Brings the sampled entries into the cache. */
+  private load(ks: Keyspace, count: number): void {
+    let bits = 0;
+    for (let i = 0; i < count; i++) bits ^= ks.clockOf(this.sampled[i]);
+    // The compiler would remove a loop without a result.
+    this.touched = bits;
+  }
+
+  /** Returns true if the policies may evict some key of this shard, without regard to expiry times. */
+  private mayHave({ accounts }: Keyspace, limits: readonly RuleLimit[]): boolean {
+    if (this.own !== null) return accounts.bytesOf(this.own.rule) > 0;
+    if (accounts.bytesOf(-1) > 0) return true;
+    return limits.some(({ rule, policy }) => policy?.choice !== CHOICE.none && accounts.bytesOf(rule) > 0);
+  }
+
+  /** Fills `sampled`. Returns the number of entries. */
+  private fill(ks: Keyspace, db: number, keys: number, max: number): number {
+    const { sampled, ctx } = this;
+    if (!this.policy.onlyVolatile) return ks.sampleEntries(db, ctx.random32(), sampled, max);
+    if (this.choice === CHOICE.expiry && max < MAX_SAMPLES) {
+      sampled[0] = ks.expiries.firstEntry(db);
+      return 1;
+    }
+    for (let i = 0; i < max; i++) sampled[i] = ks.expiries.entryAt(db, ctx.random32() % keys);
+    return max;
+  }
+
+  /** Works like `fill`, but keeps only keys that the rules allow to evict. */
+  private search(ks: Keyspace, db: number, keys: number, max: number, rules: RuleLimits): number {
+    const { sampled } = this;
+    let kept = 0;
+    for (let i = 0; i < SEARCHES && kept === 0; i++) {
+      const count = this.fill(ks, db, keys, MAX_SAMPLES);
+      this.missed += count;
+      for (let k = 0; k < count && kept < max; k++)
+        if (this.isAllowed(ks, db, sampled[k], rules)) sampled[kept++] = sampled[k];
+    }
+    return kept;
+  }
+
+  /** Returns true if the policies may evict this key. Ask again before it is evicted: PERSIST, or new rules, may protect it now. */
+  isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
+    if (this.policy.onlyVolatile && ks.expiryOf(h) < 0) return false;
+    ks.key(h);
+    if (this.isKept(ks, db, h)) return false;
+    if (rules.limits.length === 0) return true;
+    const limit = rules.limitOf(db, ks.kBuf, ks.kStart, ks.kEnd);
+    if (this.own !== null) return limit === this.own;
+    const policy = limit?.policy ?? this.policy;
+    return policy.choice !== CHOICE.none && (!policy.onlyVolatile || ks.expiryOf(h) >= 0);
+  }
+
+  /**
+   * Returns true if the key that `ks.key` has loaded is never evicted. Without its session a request could run twice; without its history a key would
+   * show wrong values.
+   */
+  private isKept(ks: Keyspace, db: number, h: number): boolean {
+    const { kBuf, kStart, kEnd } = ks;
+    const isKept =
+      isSessionKey(kBuf, kStart, kEnd) ||
+      isMarkerKey(kBuf, kStart, kEnd) ||
+      this.ctx.versions!.belongsToHistory(db, kBuf, kStart, kEnd) ||
+      this.ctx.isHidden(ks, h);
+    this.hasMetKept ||= isKept;
+    return isKept;
+  }
+
+  /** Returns true if the key was used since it was sampled. Then it becomes a candidate again with its new score. */
+  wasUsed(ks: Keyspace, h: number, candidate: Candidate): boolean {
+    if (this.choice === CHOICE.random || this.scoreOf(ks, h) >= candidate.score) return false;
+    this.offer(ks, candidate.db, h);
+    return true;
+  }
+
+  private offer(ks: Keyspace, db: number, h: number): void {
+    const score = this.scoreOf(ks, h);
+    if (!this.pool.wants(score)) return;
+    ks.key(h);
+    this.pool.offer(score, ks.shard, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd);
+  }
+
+  private scoreOf(ks: Keyspace, h: number): number {
+    if (this.choice === CHOICE.random) return this.ctx.random32();
+    if (this.choice === CHOICE.expiry) return -ks.expiryOf(h);
+    return ks.usage.mode === USAGE.frequency ? -ks.frequency(h) : ks.idleSeconds(h);
+  }
+}

@@ -1,0 +1,118 @@
+/** The limits of the setting memory-rule: how much memory the keys of each rule use in all shards. One object per thread. */
+
+import type { Args } from '../../../resp/args.ts';
+import { CHOICE, type EvictionPolicy, evictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { Command } from '../../api/command.ts';
+import { keyPositions, specPositions } from '../../api/spec/command-keys.ts';
+import { GENERAL_POLICY, type MemoryRules } from '../../api/rules/memory-rules.ts';
+import type { KeySpec } from '../../api/spec/spec.ts';
+import type { MemoryLimit } from './memory-budget.ts';
+
+/** The limit of one rule. `maxBytes` 0 means none. The used bytes include the indexes, and are read without latches. */
+export class RuleLimit implements MemoryLimit {
+  readonly rule: number;
+  readonly name: string;
+  /** Its database, or -1. */
+  readonly db: number;
+  readonly maxBytes: number;
+  /** Its eviction policy, or null if it uses that of maxmemory. */
+  readonly policy: EvictionPolicy | null;
+  canEvict: boolean;
+  private readonly spaces: readonly Keyspace[];
+
+  constructor(rules: MemoryRules, rule: number, spaces: readonly Keyspace[]) {
+    const { name, keys, maxBytes, policy } = rules.rules[rule];
+    this.rule = rule;
+    this.db = keys.db;
+    this.name = name;
+    this.maxBytes = maxBytes;
+    this.policy = policy === GENERAL_POLICY ? null : evictionPolicy(policy);
+    this.canEvict = this.policy?.choice !== CHOICE.none;
+    this.spaces = spaces;
+  }
+
+  usedBytes(): number {
+    let bytes = 0;
+    for (const ks of this.spaces) bytes += ks.accounts.bytesOf(this.rule) + (ks.index?.bytesOf(this.rule) ?? 0);
+    return bytes;
+  }
+
+  isExceeded(bytes = 0): boolean {
+    return this.maxBytes !== 0 && this.usedBytes() + bytes > this.maxBytes;
+  }
+}
+
+/** The limits of all rules, by the number of the rule. There are none until `follow` gets rules. */
+export class RuleLimits {
+  limits: readonly RuleLimit[] = [];
+  private rules: MemoryRules | null = null;
+  private readonly spaces: readonly Keyspace[];
+  private positions = new Int32Array(64);
+
+  constructor(spaces: readonly Keyspace[]) {
+    this.spaces = spaces;
+  }
+
+  /** Takes over the rules of this thread's operations. Returns true if they have changed. */
+  follow(rules: MemoryRules | null): boolean {
+    if (rules === this.rules) return false;
+    this.rules = rules;
+    this.limits = rules === null ? [] : rules.rules.map((_, rule) => new RuleLimit(rules, rule, this.spaces));
+    return true;
+  }
+
+  /** Returns true if the limit of some rule would be exceeded with `bytes` more. */
+  isExceeded(bytes: number): boolean {
+    for (const limit of this.limits) if (limit.isExceeded(bytes)) return true;
+    return false;
+  }
+
+  /** Returns true if a rule whose keys cannot be evicted has exceeded its limit. */
+  hasFullLimit(): boolean {
+    return this.limits.some((limit) => !limit.canEvict && limit.isExceeded());
+  }
+
+  /** Returns the error for a command that would add to keys of a full rule, or null. There is none while memory waits to be freed. */
+  refusal(command: Command, args: Args, db: number): string | null {
+    const limit = this.fullLimit(command, args, db);
+    if (limit === null || this.spaces.some((ks) => ks.hasDropped)) return null;
+    return `OOM command not allowed when used memory > 'memory-rule ${limit.name} ${limit.maxBytes}'.`;
+  }
+
+  /** Returns the exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null. */
+  fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
+    if (!this.hasFullLimit()) return null;
+    if (this.positions.length < args.count) this.positions = new Int32Array(2 * args.count);
+    const { positions } = this;
+    const { spec } = command;
+    if (spec.findKeys !== undefined) {
+      // SORT and GEORADIUS store into their last key.
+      const keys = keyPositions(command, args, positions);
+      return keys > 0 ? this.fullLimitOf(args, positions[keys - 1], db) : null;
+    }
+    for (const keySpec of spec.keys) {
+      const keys = addsTo(keySpec) ? specPositions(keySpec, args, positions, 0) : 0;
+      for (let i = 0; i < keys; i++) {
+        const limit = this.fullLimitOf(args, positions[i], db);
+        if (limit !== null) return limit;
+      }
+    }
+    return null;
+  }
+
+  /** Returns the limit of key buf[start, end), or undefined. */
+  limitOf(db: number, buf: Buffer, start: number, end: number): RuleLimit | undefined {
+    return this.rules === null ? undefined : this.limits[this.rules.ruleOf(db, buf, start, end)];
+  }
+
+  private fullLimitOf(args: Args, arg: number, db: number): RuleLimit | null {
+    const limit = this.limitOf(db, args.buf, args.starts[arg], args.ends[arg]);
+    return limit === undefined || limit.canEvict || !limit.isExceeded() ? null : limit;
+  }
+}
+
+/** Returns true if a command can add data to these keys. */
+function addsTo({ flags }: KeySpec): boolean {
+  return flags.includes('insert') || flags.includes('update');
+}

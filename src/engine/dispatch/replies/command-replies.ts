@@ -1,0 +1,108 @@
+/** The end of a command: it is counted, and CLIENT REPLY decides whether its reply is sent. */
+
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { REPLY_MODE } from '../../api/session/reply-mode.ts';
+import { BAD_ONCE, type ServerContext, type Session } from '../../api/session/session.ts';
+import { ANSWERED } from '../../api/session/verdict.ts';
+import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
+import type { BatchEffects } from './batch-effects.ts';
+import { countCall } from '../call-statistics.ts';
+import type { Scripts } from '../atomic/scripts.ts';
+import { execRefused } from '../atomic/transactions.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
+
+const MINUS = 45;
+
+export interface CommandRepliesDeps {
+  server: ServerContext;
+  reply: ReplyWriter;
+  batch: BatchEffects;
+  scripts: Scripts;
+}
+
+/** Finishes and refuses commands. In all methods, `start` is where the reply begins in the reply buffer. */
+export class CommandReplies {
+  private readonly server: ServerContext;
+  private readonly reply: ReplyWriter;
+  private readonly batch: BatchEffects;
+  private readonly scripts: Scripts;
+
+  constructor(deps: CommandRepliesDeps) {
+    this.server = deps.server;
+    this.reply = deps.reply;
+    this.batch = deps.batch;
+    this.scripts = deps.scripts;
+  }
+
+  /** Counts a command that has run, and applies CLIENT REPLY to its reply. */
+  finish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
+    countCall(this.server, command, this.reply, start, command.isScript && this.scripts.isErrorCounted);
+    if (session.onceNumber !== 0) session.useUpOnce(command);
+    if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
+    const { replies } = this.batch;
+    if (replies !== null && (command.usesData || command.spec.showsStream))
+      replies.add(session, start, this.reply.pos);
+    return ANSWERED;
+  }
+
+  /** Counts a command of a pipeline batch that replied with an error. */
+  countFailure(command: CommandInfo, start: number): void {
+    countCall(this.server, command, this.reply, start, false);
+  }
+
+  /** Replies with an error to a command that does not run. */
+  refuse(session: Session, command: CommandInfo | null, error: string, start: number): typeof ANSWERED {
+    return this.redirect(session, command, command?.runsTransaction ? execRefused(error) : error, start);
+  }
+
+  /** Works like `refuse`, but EXEC gets the error as it is, so that cluster clients can follow it. */
+  redirect(session: Session, command: CommandInfo | null, error: string, start: number): typeof ANSWERED {
+    this.reply.error(error);
+    if (command?.runsTransaction) session.leave();
+    else if (session.multi !== null) session.multi.aborted = true;
+    session.useUpOnce(command);
+    if (command?.fullName === 'client|once') session.onceNumber = BAD_ONCE;
+    this.server.errorStats.count(this.reply.buf, start + 1, this.reply.pos);
+    if (command !== null) this.server.commandStats.rejected(command.id);
+    if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
+    return ANSWERED;
+  }
+
+  applyReplyMode(session: Session, start: number): void {
+    if (session.replyMode === REPLY_MODE.replica) return this.refuseReplyToReplica(session, start);
+    if (session.answersByPush) {
+      session.answersByPush = false;
+      return;
+    }
+    if (session.replyMode === REPLY_MODE.skipNext) {
+      session.replyMode = REPLY_MODE.skipping;
+      return;
+    }
+    this.batch.written.takeBack(this.reply, start);
+    if (session.replyMode === REPLY_MODE.skipping) session.replyMode = REPLY_MODE.on;
+  }
+
+  private refuseReplyToReplica(session: Session, start: number): void {
+    const { reply, server } = this;
+    if (reply.pos === start) return;
+    const name = server.commands.byId[session.lastCommand].fullName;
+    if (reply.buf[start] === MINUS) {
+      const error = reply.buf.toString('latin1', start + 1, reply.pos).trimEnd();
+      const shown = hidesUserData(server.settings) ? withoutArguments(error) : error;
+      server.control.log(`== CRITICAL == This master is sending an error to its replica: '${shown}'`);
+    }
+    server.control.log(`Replica generated a reply to command '${name}', disconnecting it: ${session.addr}`);
+    this.batch.written.takeBack(reply, start);
+    session.closeAfterReply = true;
+  }
+
+  /** Takes a reply out of the buffer and passes it to a parked session. A reply that is cut closes the connection. */
+  complete(session: Session, start: number): void {
+    const { reply } = this;
+    const bytes = reply.isCut ? null : Buffer.from(reply.buf.subarray(start, reply.pos));
+    reply.rewind(start);
+    if (bytes !== null) return session.peer?.complete(bytes);
+    this.batch.written.takeBack(reply, start);
+    session.peer?.closeOverOutput();
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * With durability rules: the shards whose journals must be synced before the reply of a command is sent (rule "durable before visible",
+ * rule "durability by key").
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
+import { POLICY } from '../../../storage/journal/journal-memory.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+
+/** Sets `waits`, by shard, for a command that is about to run. The first `keys` elements of `keyArgs` are the arguments that are keys. */
+export function recordWaits(
+  ctx: CommandContext,
+  journals: readonly Journal[],
+  command: Command,
+  args: Args,
+  keyArgs: Int32Array,
+  keys: number,
+  waits: Uint8Array,
+): void {
+  const rules = ctx.rules!;
+  const showsAnyKey = keys <= 0 || (command.spec.readsUnnamedKeys?.(args) ?? null) !== null;
+  // The second database of MOVE and COPY can have a rule of its own.
+  if (showsAnyKey || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
+    for (let i = 0; i < ctx.heldCount; i++) waits[ctx.held[i]] = 1;
+    return;
+  }
+  for (let i = 0; i < keys; i++) {
+    const arg = keyArgs[i];
+    const shard = ctx.shardOfArg[arg];
+    const usual = journals[shard].policy;
+    if (rules.policyOf(ctx.db, args.buf, args.starts[arg], args.ends[arg], usual) === POLICY.always) waits[shard] = 1;
+  }
+}

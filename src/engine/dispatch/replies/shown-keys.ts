@@ -1,0 +1,67 @@
+/**
+ * Finds the journal positions that the reply of a command shows, and names the keys that it has changed (rule "replies wait for their
+ * keys"). Runs under the latches.
+ *
+ * Invariant 1: a command whose reach is its keys reads and changes no other key. Any other command may use every key of its shards.
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import type { KeyChanges } from '../../api/records/key-changes.ts';
+import { type BatchEffects, HEAD } from './batch-effects.ts';
+import type { ShardRouter } from '../shard-router.ts';
+import { REACH } from '../../api/spec/command-info.ts';
+
+/** Marks the positions in the running batch. Call `atStart` for each latched shard, and `note` after each command. */
+export class ShownKeys {
+  private readonly ctx: CommandContext;
+  private readonly journals: readonly Journal[];
+  private readonly router: ShardRouter;
+  private readonly batch: BatchEffects;
+
+  constructor(ctx: CommandContext, journals: readonly Journal[], router: ShardRouter, batch: BatchEffects) {
+    this.ctx = ctx;
+    this.journals = journals;
+    this.router = router;
+    this.batch = batch;
+  }
+
+  /**
+   * Returns the position that an operation shows of a latched shard before it uses a key: FCALL, for example, shows FUNCTION LOAD. Call it after
+   * `ctx.begin`.
+   */
+  atStart(shard: number): number {
+    if (this.ctx.changes === null) return HEAD;
+    if (!this.ctx.mayUse(shard)) return 0;
+    this.batch.replies?.recordUse(shard);
+    const journal = this.journals[shard];
+    return journal.changes.lastChangeOfAll(journal.latchedHead());
+  }
+
+  /** Notes the keys of a command that has run. `additions` is that of `changes` before the command; they differ if it has removed an expired key. */
+  record(command: Command, args: Args, changes: KeyChanges, additions: number): void {
+    const { ctx, router } = this;
+    const hasChanged = ctx.dirty > 0 || ctx.hasExplicitEffects || changes.additions !== additions;
+    if (command.oneKey) return this.markKey(command.firstKey, changes, hasChanged);
+    const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
+    for (let i = 0; i < keys; i++) this.markKey(router.keyArgs[i], changes, hasChanged);
+    if (keys > 0) return;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      if (hasChanged) changes.addAll(ctx.held[i]);
+      this.batch.mark(ctx.held[i], HEAD);
+    }
+  }
+
+  private markKey(arg: number, changes: KeyChanges, hasChanged: boolean): void {
+    const { ctx } = this;
+    const shard = ctx.shardOfArg[arg];
+    const hash = ctx.hashes[arg];
+    if (hasChanged) changes.addKey(shard, hash);
+    // The reply of a blocked client belongs to another batch, and not all of its shards are latched.
+    if (ctx.servesWaiter) return;
+    const journal = this.journals[shard];
+    this.batch.mark(shard, hasChanged ? HEAD : journal.changes.lastChange(hash, journal.latchedHead()));
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * Commands that run on the worker that owns their shard, instead of the client's own one.
+ *
+ *   client's worker   forward ── FORWARD ──► add to WaitingCommands, run    owner of the shard
+ *                     onReply ◄── REPLY ──── sendReply
+ */
+
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { Command } from '../../api/command.ts';
+import type { Session } from '../../api/session/session.ts';
+import type { ReadTracking } from '../../pubsub/read-tracking.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import type { CommandReplies } from '../replies/command-replies.ts';
+import type { Executor } from '../executor.ts';
+import {
+  encodeForward,
+  encodeReply,
+  forwardMessageBytes,
+  MESSAGE,
+  replyBytesStart,
+  replyMessageBytes,
+  replyPosition,
+  replyShard,
+  replyShards,
+  replyWrote,
+} from './ring-messages.ts';
+import type { RingTransport } from './ring-transport.ts';
+
+const REPLY_TOO_LONG = 'ERR the reply is too long to be passed on between threads';
+
+export interface ForwardedCommandsDeps {
+  transport: RingTransport;
+  executor: Executor;
+  reply: ReplyWriter;
+  replies: CommandReplies;
+  reads: ReadTracking;
+  /** This thread's counters. */
+  counters: Float64Array;
+}
+
+/** Both roles of one worker: it forwards the commands of its clients, and replies to those of other workers. */
+export class ForwardedCommands {
+  private readonly deps: ForwardedCommandsDeps;
+  /** The sessions that wait for a reply, by request number. */
+  private readonly sessions: (Session | null)[] = [];
+  private readonly freeRequests: number[] = [];
+
+  constructor(deps: ForwardedCommandsDeps) {
+    this.deps = deps;
+  }
+
+  /** No reply is outstanding. */
+  get isEmpty(): boolean {
+    return this.freeRequests.length === this.sessions.length;
+  }
+
+  /** Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a message. */
+  forward(session: Session, command: Command, args: Args, owner: number): boolean {
+    const { transport, executor, reads, counters } = this.deps;
+    if (forwardMessageBytes(args) > transport.maxMessageBytes(owner)) return false;
+    const tracks = reads.readerWorker >= 0;
+    if (tracks) executor.rememberReads(command, args, reads, session);
+    // The owner copies long values itself.
+    executor.ctx.large.dropPrivates();
+    session.park();
+    counters[COUNTER.forwardedCommands]++;
+    const request = this.freeRequests.pop() ?? this.sessions.length;
+    this.sessions[request] = session;
+    transport.send(owner, MESSAGE.forward, encodeForward(request, command.id, session, tracks, args));
+    return true;
+  }
+
+  /** Handles a REPLY: the client gets it as if the command had run here. */
+  onReply(buf: Buffer, start: number, end: number): void {
+    const { executor, reply, replies } = this.deps;
+    const request = buf.readUInt32LE(start);
+    const session = this.sessions[request];
+    this.sessions[request] = null;
+    this.freeRequests.push(request);
+    if (session === null || session.peer === null) return;
+    const command = executor.commands.byId[session.lastCommand];
+    for (let i = replyShards(buf, start) - 1; i >= 0; i--)
+      executor.batch.touch(replyShard(buf, start, i), replyPosition(buf, start, i));
+    const mark = reply.mark();
+    if (replyWrote(buf, start)) executor.batch.markWrite(command, mark);
+    const bytesStart = replyBytesStart(buf, start);
+    if (bytesStart === end) reply.cut(1);
+    else reply.raw(buf, bytesStart, end);
+    replies.finish(session, command, mark);
+    replies.complete(session, mark);
+  }
+
+  /**
+   * Sends the reply that begins at `start` of the reply buffer to `worker`, whose client the command came from. That worker delays it until
+   * the changes that it shows are durable. A reply that is cut travels as an empty one.
+   */
+  sendReply(worker: number, request: number, start: number): void {
+    const { transport, executor, reply } = this.deps;
+    const { touched, touchedCount, shown, wrote } = executor.batch;
+    if (reply.isCut) reply.rewind(start);
+    if (replyMessageBytes(touchedCount, reply.pos - start) > transport.maxMessageBytes(worker)) {
+      reply.rewind(start);
+      reply.error(REPLY_TOO_LONG);
+    }
+    const message = encodeReply(request, touched, touchedCount, shown, wrote, reply.buf, start, reply.pos);
+    reply.rewind(start);
+    executor.batch.clear();
+    transport.send(worker, MESSAGE.reply, message);
+  }
+}

@@ -1,0 +1,109 @@
+/**
+ * Messages between this worker and the others, through one ring for each direction of each pair (native-free-shm/sync/ring.ts). A message that
+ * finds its ring full waits here; the order is kept. `publish` makes messages visible, once per batch.
+ */
+import { MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
+import type { RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
+
+/** Messages read from a worker before the sockets get their turn. */
+const MESSAGES_PER_POLL = 256;
+
+/** This worker's ends of the rings, by worker; null at its own index. The lists grow when workers start. */
+export interface WorkerRings {
+  readonly worker: number;
+  readonly to: readonly (RingWriter | null)[];
+  readonly from: readonly (RingReader | null)[];
+  /** Wakes this worker itself. */
+  wakeSelf(): void;
+}
+
+type MessageHandler = (kind: number, buf: Buffer, start: number, end: number) => void;
+
+/** One worker's end. A buffer that is passed to `send` may be kept, so it must not change afterwards. */
+export class RingTransport {
+  /** This worker. */
+  readonly worker: number;
+  /** The worker whose message is being handled. */
+  sender = 0;
+  private readonly rings: WorkerRings;
+  /** The messages that found the ring full, by worker. */
+  private readonly queues: { kind: number; message: Buffer }[][];
+  /** A flag for each worker: 1 if messages were written since the last `publish`. */
+  private readonly unpublished: Uint8Array;
+  private mustPollAgain = false;
+
+  constructor(rings: WorkerRings) {
+    this.worker = rings.worker;
+    this.rings = rings;
+    this.queues = Array.from({ length: MAX_THREAD }, () => []);
+    this.unpublished = new Uint8Array(MAX_THREAD);
+  }
+
+  /** Returns the max length of a message for `worker`, in bytes. */
+  maxMessageBytes(worker: number): number {
+    return this.rings.to[worker]!.maxMessageBytes;
+  }
+
+  send(worker: number, kind: number, message: Buffer): void {
+    this.unpublished[worker] = 1;
+    const queue = this.queues[worker];
+    if (queue.length > 0 || !this.rings.to[worker]!.tryWrite(kind, message, 0, message.length))
+      queue.push({ kind, message });
+  }
+
+  /** Handles messages of the other workers, and sends what waited for free space. */
+  receive(handle: MessageHandler): void {
+    for (let worker = 0; worker < this.rings.from.length; worker++) {
+      this.sender = worker;
+      this.rings.from[worker]?.drain(handle, MESSAGES_PER_POLL);
+      this.sendQueued(worker);
+    }
+  }
+
+  /** Returns true if there are messages that `receive` has not handled. */
+  hasMore(): boolean {
+    for (const reader of this.rings.from) if (reader?.pending()) return true;
+    return false;
+  }
+
+  /** Returns true if `worker` has read all messages that were sent to it. */
+  isDelivered(worker: number): boolean {
+    return this.queues[worker].length === 0 && (this.rings.to[worker]?.usedBytes() ?? 0) === 0;
+  }
+
+  /** No message waits to be read or written by this worker. */
+  get isIdle(): boolean {
+    return !this.hasMore() && this.queues.every((queue) => queue.length === 0);
+  }
+
+  private sendQueued(worker: number): void {
+    const queue = this.queues[worker];
+    let sent = 0;
+    while (sent < queue.length) {
+      const { kind, message } = queue[sent];
+      if (!this.rings.to[worker]!.tryWrite(kind, message, 0, message.length)) break;
+      sent++;
+    }
+    if (sent === 0) return;
+    queue.splice(0, sent);
+    this.unpublished[worker] = 1;
+  }
+
+  /** Makes this worker poll once more after the batch. */
+  pollAgain(): void {
+    this.mustPollAgain = true;
+  }
+
+  /** Makes the messages visible and wakes their readers. */
+  publish(): void {
+    if (this.mustPollAgain) {
+      this.mustPollAgain = false;
+      this.rings.wakeSelf();
+    }
+    for (let worker = 0; worker < this.rings.to.length; worker++) {
+      if (this.unpublished[worker] === 0) continue;
+      this.unpublished[worker] = 0;
+      this.rings.to[worker]!.publish();
+    }
+  }
+}

@@ -1,0 +1,442 @@
+/**
+ * The clients of one thread that wait in a blocking command (rule "serve before release").
+ *
+ *   the handler finds nothing ──► block: a ticket, and requests in the queues of the keys' shards ──► the session is parked
+ *
+ *   The waiting ends when a thread takes the client's claim word: a command of any thread that serves the client, the timeout, CLIENT
+ *   UNBLOCK, or the end of the connection. Other threads then send a SERVED message.
+ *
+ * Invariant 1: a blocked session is parked, and only here.
+ * Invariant 2: a thread takes the claim word before it replies; if that fails, another thread has ended the waiting. For each claim that
+ *              another thread took, a SERVED message arrives, even if the client has disconnected: it says which requests are left to be
+ *              removed.
+ * Invariant 3: requests that have ended are removed later, under the latch of their shard. They have no effect any more.
+ */
+
+import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../../storage/shard/waiter-queues.ts';
+import { type Command, withHandlers } from '../../api/command.ts';
+import { areSynced } from '../../api/records/journal-positions.ts';
+import type { Session } from '../../api/session/session.ts';
+import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../../api/session/waiting.ts';
+import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
+import type { CommandReplies } from '../replies/command-replies.ts';
+import type { CommandTiming } from '../command-timing.ts';
+import { DeadlineQueue } from './deadline-queue.ts';
+import type { Executor } from '../executor.ts';
+import { refuseByRights } from '../rights.ts';
+import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
+import type { Operation } from '../../api/records/operation.ts';
+
+export const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
+/** Requests that are removed per acquisition of a latch. */
+export const WAITERS_PER_PIECE = 8;
+/** How the reply begins if the client's user lost the right to run the command while it waited. */
+const DENIED = Buffer.from('-NOPERM');
+export const ROLE_CHANGED =
+  'UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)';
+/** No timeout. */
+const NEVER_MS = Number.POSITIVE_INFINITY;
+
+/** Parts that exist only after BlockedClients. */
+export interface BlockedAnswers {
+  readonly executor: Executor;
+  readonly reply: ReplyWriter;
+  readonly timing: CommandTiming;
+  readonly replies: CommandReplies;
+  /** Runs a command of a parked session as soon as its latches are free. */
+  runAgain(session: Session, command: Command, args: Args): void;
+}
+
+/** The waiting ended without a command. */
+const NO_COMMAND: Pick<Served, 'shards' | 'wrote' | 'ranMs'> = { shards: [], wrote: false, ranMs: 0 };
+
+const nothing = (reply: ReplyWriter): void => reply.nullArray();
+
+/** Keeps the blocked clients of one worker and their timeouts, and sends their replies when the waiting ends. */
+export class BlockedClients implements WaitingClients {
+  /** The waiter queues of each shard. */
+  readonly queues: readonly WaiterQueues[];
+  /** Messages about clients whose waiting has ended; sent at the end of the batch. */
+  readonly outgoing: Served[] = [];
+  private readonly latches: readonly Latch[];
+  private readonly clients: ClientRecords;
+  private readonly worker: number;
+  private readonly nowMs: () => number;
+  private readonly schedule: (atMs: number) => void;
+  private answers: BlockedAnswers | null = null;
+  /** The blocked commands by session id. This includes clients that have disconnected, until their SERVED message arrives. */
+  private readonly blocked = new Map<number, BlockedCommand>();
+  private readonly deadlines = new DeadlineQueue<BlockedCommand>();
+  /** When `expire` will be called, monotonic ms. */
+  private scheduledMs = NEVER_MS;
+  /** The blocked commands that wait for journal positions (`awaited`). */
+  private readonly asking = new Set<BlockedCommand>();
+  private readonly cleanup: DeferredCleanup;
+
+  constructor(parts: {
+    queues: readonly WaiterQueues[];
+    latches: readonly Latch[];
+    clients: ClientRecords;
+    /** This thread's worker number. */
+    worker: number;
+    nowMs: () => number;
+    /** Schedules a call of `expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
+    schedule: (atMs: number) => void;
+    cleanup: DeferredCleanup;
+  }) {
+    this.cleanup = parts.cleanup;
+    this.queues = parts.queues;
+    this.latches = parts.latches;
+    this.clients = parts.clients;
+    this.worker = parts.worker;
+    this.nowMs = parts.nowMs;
+    this.schedule = parts.schedule;
+  }
+
+  attach(answers: BlockedAnswers): void {
+    this.answers = answers;
+  }
+
+  /** No client of this worker waits, and no SERVED message is due. */
+  get isEmpty(): boolean {
+    return this.blocked.size === 0 && this.outgoing.length === 0;
+  }
+
+  // ---- statistics for INFO, over all workers
+
+  /** Returns the number of keys that clients wait for. */
+  keyCount(): number {
+    return this.queues.reduce((sum, queues) => sum + queues.keyCount(), 0);
+  }
+
+  /** Returns the number of keys whose deletion ends the waiting of a client. */
+  endCount(): number {
+    return this.queues.reduce((sum, queues) => sum + queues.endCount(), 0);
+  }
+
+  // ---- begin
+
+  /**
+   * Blocks the session of the running command on the `keys` key arguments from `first` on. The command later runs again with `args`. A `timeoutMs` of
+   * 0 means no timeout; with `runsAgain` the command runs again after the timeout. Returns false if there is no memory.
+   */
+  block(
+    ctx: Operation,
+    session: Session,
+    args: Args,
+    first: number,
+    keys: number,
+    kind: number,
+    timeoutMs: number,
+    runsAgain: boolean,
+  ): boolean {
+    const ticket = this.clients.newClaimTicket(session.record);
+    const requests: ShardRequest[] = [];
+    const who = this.requestOf(ctx, session, ticket);
+    for (let arg = first; arg < first + keys; arg++) {
+      if (this.waitFor(ctx, args, arg, kind, who, requests)) continue;
+      this.clients.claim(who.claimIndex, ticket);
+      for (const { shard, request } of requests) this.queues[shard].drop(request);
+      return false;
+    }
+    this.enter(session, args.copyOwned(), ticket, requests, timeoutMs, nothing, null, runsAgain);
+    return true;
+  }
+
+  private requestOf(ctx: Operation, session: Session, ticket: number): WaiterRequest {
+    const { record, id, resp, noTouch, lastCommand: lastRow } = session;
+    const options =
+      (resp === 3 ? REQUEST_OPTION.resp3 : 0) |
+      (noTouch ? REQUEST_OPTION.noTouch : 0) |
+      (ctx.reads !== null && ctx.reads.readerWorker >= 0 ? REQUEST_OPTION.tracks : 0);
+    const index = this.clients.claimIndex(record);
+    return {
+      claimIndex: index,
+      ticket,
+      worker: this.worker,
+      rowId: lastRow,
+      db: ctx.db,
+      options,
+      record,
+      sessionId: id,
+    };
+  }
+
+  private waitFor(
+    ctx: Operation,
+    args: Args,
+    arg: number,
+    kind: number,
+    who: WaiterRequest,
+    requests: ShardRequest[],
+  ): boolean {
+    const shard = ctx.shardOfArg[arg];
+    const queues = this.queues[shard];
+    let own = requests.find((request) => request.shard === shard);
+    if (own === undefined) {
+      const request = queues.request(who, args);
+      if (request === 0) return false;
+      own = { shard, request };
+      requests.push(own);
+    }
+    return queues.wait(own.request, ctx.db, ctx.hashes[arg], args.buf, args.starts[arg], args.ends[arg], kind);
+  }
+
+  /** Blocks a command that waits for durable positions of journals, or only for its timeout (WAIT, WAITAOF). */
+  blockUntil(
+    session: Session,
+    args: Args,
+    timeoutMs: number,
+    answer: (reply: ReplyWriter) => void,
+    awaited: AwaitedJournals | null,
+    reply: ReplyWriter,
+  ): void {
+    if (awaited !== null) {
+      // The order matters (rule "register, then check again").
+      this.awaitSync(session, awaited.positions);
+      if (awaited.areDurable()) return answer(reply);
+    }
+    const ticket = this.clients.newClaimTicket(session.record);
+    this.enter(session, args.copyOwned(), ticket, [], timeoutMs, answer, awaited);
+  }
+
+  private enter(
+    session: Session,
+    args: Args,
+    ticket: number,
+    requests: ShardRequest[],
+    timeoutMs: number,
+    timedOut: (reply: ReplyWriter) => void,
+    awaited: AwaitedJournals | null,
+    runsAgain = false,
+  ): void {
+    const deadlineMs = timeoutMs === 0 ? NEVER_MS : this.nowMs() + timeoutMs;
+    const command = this.answers!.executor.commands.byId[session.lastCommand];
+    const blocked = {
+      session,
+      command,
+      args,
+      ticket,
+      requests,
+      timedOut,
+      runsAgain,
+      awaited,
+      deadlineMs,
+      heapIndex: -1,
+    };
+    session.blocked = blocked;
+    session.park();
+    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, true);
+    this.blocked.set(session.id, blocked);
+    if (awaited !== null) this.asking.add(blocked);
+    if (deadlineMs === NEVER_MS) return;
+    this.deadlines.add(blocked);
+    this.reschedule();
+  }
+
+  private reschedule(): void {
+    const { first } = this.deadlines;
+    if (first === undefined || first.deadlineMs >= this.scheduledMs) return;
+    this.scheduledMs = first.deadlineMs;
+    this.schedule(first.deadlineMs);
+  }
+
+  // ---- end by this thread
+
+  /** Ends waits that have timed out. */
+  expire(): void {
+    const now = this.nowMs();
+    this.scheduledMs = NEVER_MS;
+    for (let due = this.deadlines.first; due !== undefined && due.deadlineMs <= now; due = this.deadlines.first) {
+      this.deadlines.remove(due);
+      if (!this.claim(due)) continue;
+      if (due.runsAgain) this.runAgain(due);
+      else this.answer(due, due.timedOut, NO_COMMAND);
+    }
+    this.reschedule();
+  }
+
+  /** Runs the command again. The client stays parked meanwhile, and may block anew. */
+  private runAgain(blocked: BlockedCommand): void {
+    const { session, command, args } = blocked;
+    this.deadlines.remove(blocked);
+    this.forget(blocked);
+    session.blocked = null;
+    if (session.peer === null) return;
+    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
+    this.answers!.runAgain(session, withHandlers(command), args);
+  }
+
+  /** Ends waits for journal positions that are durable now. */
+  checkJournals(): void {
+    if (this.asking.size === 0) return;
+    this.endDurable();
+    if (this.asking.size === 0) return;
+    // The order matters (rule "register, then check again").
+    for (const { session, awaited } of this.asking) this.awaitSync(session, awaited!.positions);
+    this.endDurable();
+  }
+
+  /** Requests a sync, unless the client waits only for replicas: then each sync would wake this thread, which would request the next. */
+  private awaitSync({ server }: Session, positions: readonly number[]): void {
+    if (!areSynced(server.journals, positions)) this.answers!.executor.awaitJournal(positions);
+  }
+
+  private endDurable(): void {
+    for (const blocked of this.asking) {
+      if (blocked.awaited!.areDurable() && this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
+    }
+  }
+
+  /** Ends a wait of `blockUntil` before its timeout. */
+  endNow(blocked: BlockedCommand): void {
+    if (this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
+  }
+
+  /** Takes the client's claim word. Returns false if another thread has ended the waiting; its SERVED message will arrive. */
+  private claim({ session, ticket }: BlockedCommand): boolean {
+    return this.clients.claim(this.clients.claimIndex(session.record), ticket);
+  }
+
+  /** Ends the waiting without a reply, on RESET or when the connection ends. */
+  leave(session: Session): void {
+    const { blocked } = session;
+    if (blocked === null) return;
+    session.blocked = null;
+    this.deadlines.remove(blocked);
+    this.asking.delete(blocked);
+    if (!this.claim(blocked)) return;
+    this.forget(blocked);
+  }
+
+  private forget(blocked: BlockedCommand): void {
+    this.blocked.delete(blocked.session.id);
+    if (blocked.requests.length > 0) this.cleanup.add(this.removeRequests(blocked.requests));
+  }
+
+  private *removeRequests(requests: readonly ShardRequest[]): CleanupSteps {
+    for (const { shard, request } of requests) {
+      const latch = this.latches[shard];
+      for (let isGone = false; !isGone; ) {
+        while (!latchFor(latch)) yield false;
+        isGone = this.queues[shard].drop(request, WAITERS_PER_PIECE);
+        latch.release();
+        yield true;
+      }
+    }
+  }
+
+  // ---- end by another thread, or by a command of this one
+
+  /** Runs CLIENT UNBLOCK on any thread. Returns false if client `id`, with this record, does not wait. */
+  unblock(record: number, id: number, withError: boolean): boolean {
+    const { clients } = this;
+    const ticket = clients.claimTicket(record);
+    // If the record belongs to another client by now, the ticket is older than that client's own.
+    if ((ticket & 1) !== 0 || clients.read(record)?.id !== id) return false;
+    if (!clients.claim(clients.claimIndex(record), ticket)) return false;
+    const kind = withError ? SERVED_KIND.error : SERVED_KIND.timeout;
+    const worker = clients.workerOf(record);
+    const reply = Buffer.alloc(0);
+    this.outgoing.push({
+      worker,
+      sessionId: id,
+      ticket,
+      kind,
+      droppedShard: -1,
+      wrote: false,
+      ranMs: 0,
+      shards: [],
+      reply,
+    });
+    return true;
+  }
+
+  /**
+   * Ends blocked writes when the server has become a replica, because only its master hands out elements. WAIT and WAITAOF end, too: a
+   * synchronization may drop their writes, and the offsets of the new history would confirm them.
+   */
+  endWrites(): void {
+    for (const blocked of [...this.blocked.values()])
+      if ((blocked.command.isWrite || blocked.awaited !== null) && this.claim(blocked))
+        this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
+  }
+
+  /**
+   * Ends the waits in shards that this node no longer serves. Returns false if another thread has claimed a client, whose SERVED message is due.
+   */
+  endInShards(isInside: (shard: number) => boolean): boolean {
+    let hasEnded = true;
+    for (const blocked of [...this.blocked.values()]) {
+      if (!blocked.requests.some(({ shard }) => isInside(shard))) continue;
+      if (this.claim(blocked)) this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
+      else hasEnded = false;
+    }
+    return hasEnded;
+  }
+
+  /** Ends each wait for keys for which `refuse` returns an error. A placement calls it when slots leave. */
+  endRefused(refuse: (blocked: BlockedCommand) => string | null): void {
+    for (const blocked of [...this.blocked.values()]) {
+      const error = blocked.requests.length === 0 ? null : refuse(blocked);
+      if (error !== null && this.claim(blocked)) this.answer(blocked, (to) => to.error(error), NO_COMMAND);
+    }
+  }
+
+  /** Handles a SERVED message. */
+  deliver(served: Served): void {
+    const blocked = this.blocked.get(served.sessionId);
+    if (blocked === undefined || blocked.ticket !== served.ticket) {
+      throw new Error(`client ${served.sessionId} was served, and does not wait`);
+    }
+    blocked.requests = blocked.requests.filter(({ shard }) => shard !== served.droppedShard);
+    const { reply } = served;
+    if (reply.subarray(0, DENIED.length).equals(DENIED)) this.logDenial(blocked);
+    if (served.kind === SERVED_KIND.again) this.runAgain(blocked);
+    else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
+    else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED), NO_COMMAND);
+    else this.answer(blocked, (to) => (reply.length === 0 ? to.cut(1) : to.raw(reply, 0, reply.length)), served);
+  }
+
+  /** Adds an entry to ACL LOG for a command that another thread has refused. */
+  private logDenial({ session, command, args }: BlockedCommand): void {
+    session.server.users.sync();
+    refuseByRights(session, command, args);
+  }
+
+  /** Sends the reply. The third parameter describes the command that served the client (rule "durable before visible"). */
+  private answer(
+    blocked: BlockedCommand,
+    write: (reply: ReplyWriter) => void,
+    { shards, wrote, ranMs }: Pick<Served, 'shards' | 'wrote' | 'ranMs'>,
+  ): void {
+    const { session, command, args } = blocked;
+    const { executor, reply, timing, replies } = this.answers!;
+    this.deadlines.remove(blocked);
+    this.asking.delete(blocked);
+    this.forget(blocked);
+    session.blocked = null;
+    if (session.peer === null) return;
+    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
+    for (const shard of shards) executor.batch.touch(shard);
+    // A timeout shows something too: that the keys were empty.
+    for (const { shard } of blocked.requests) {
+      executor.batch.touch(shard);
+      executor.batch.replies?.recordUse(shard);
+    }
+    const start = reply.mark();
+    if (wrote) executor.batch.markWrite(command, start);
+    if (wrote) executor.batch.replies?.recordServed(session, shards);
+    const kept = reply.resp;
+    reply.resp = session.resp;
+    write(reply);
+    timing.endUnblocked(command, args, ranMs, session, reply.pos - start);
+    replies.finish(session, command, start);
+    reply.resp = kept;
+    replies.complete(session, start);
+  }
+}

@@ -1,0 +1,47 @@
+/** A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt (src/storage/keyspace/rdb/payload-build.ts). */
+import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import type { Args } from '../../../resp/args.ts';
+import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import { hasPayloadForm } from '../../../storage/keyspace/rdb/rdb-payload.ts';
+import type { Command } from '../../api/command.ts';
+import { BUSY, GATE, type Verdict } from '../../api/session/verdict.ts';
+import type { Executor } from '../executor.ts';
+
+/** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
+export function hasLongPayload({ payloadArg, spec }: Command, args: Args): boolean {
+  if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
+  return spec.payloadSource !== undefined || hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
+}
+
+/** Starts to build the value of the payload. The command must be routed and own its arguments. */
+export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, args: Args): PayloadBuild {
+  const shard = ctx.held[0];
+  const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
+  const ks = ctx.spaces[shard];
+  const source = spec.payloadSource?.(args);
+  return new PayloadBuild(ks, payload, (start, end) => ctx.records.prepare(shard, start, end), source);
+}
+
+/** Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next event loop iteration. */
+export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): Verdict {
+  if (!executor.latching.acquireWaiting(priority)) return BUSY;
+  try {
+    build.step();
+  } catch (error) {
+    executor.poison(error);
+  }
+  executor.latching.release();
+  return GATE;
+}
+
+/** Frees the value if no key has it: the command was refused, or its client has gone. */
+export function endBuild({ latching }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
+  if (build?.hasValue) cleanup.addInUnit(dropBuild(build, latching.latches[build.ks.shard]));
+}
+
+function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {
+  while (!latchFor(latch)) yield false;
+  build.drop();
+  latch.release();
+}

@@ -1,0 +1,404 @@
+/**
+ * Serves blocked clients when a command has changed the keys that they wait for: at the end of the command, under its latches, first come
+ * first served (rule "serve before release"). Each client is served by a command context of its own under the latches that are held
+ * already: its command is taken from the queue, the client is claimed, the handler runs, and the effects are published. That can make keys
+ * of other clients ready.
+ *
+ *   command publishes ──► ready: its keys that clients wait for ──► serve: per key, client after client ──► the latches are released
+ *   a client needs another shard (BLMOVE): its latch is tried for some microseconds. If it is busy, the key's shard is *settling*
+ *   (INTEREST.settling): no other command runs there until this thread has both latches (`settle`, called by the event loop, which holds no
+ *   latch while it waits).
+ *
+ * The alternative was to take all latches that a client of the shard might need before each write. The bit costs other commands only one
+ * test of a word that they read anyway.
+ *
+ * Invariant 1: no command runs between a change and the serving of the clients that wait for it, so none can take the element.
+ * Invariant 2: a client is claimed when it is certain that its command will reply, and before anything changes.
+ * Invariant 3: a claimed client gets a SERVED message after the latches are released (rule "nothing fails under a latch").
+ * Invariant 4: INTEREST.settling of a shard is set while `SHARD.settlers`, the number of threads with unserved clients there, is not 0.
+ */
+
+import { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from '../../../storage/keyspace/entry.ts';
+import { INTEREST, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
+import {
+  REQUEST_OPTION,
+  WAITER_KIND,
+  type WaiterQueues,
+  type WaiterRequest,
+} from '../../../storage/shard/waiter-queues.ts';
+import type { Users } from '../../acl/users.ts';
+import type { Command } from '../../api/command.ts';
+import type { CommandContext } from '../../api/command-context.ts';
+import { removeExpiredKey } from '../../api/records/expired-keys.ts';
+import type { ClientRecords } from '../../stats/client-records.ts';
+import { ROLE_CHANGED, WAITERS_PER_PIECE } from './blocked-clients.ts';
+import type { Executor } from '../executor.ts';
+import { refuseRemotely } from '../rights.ts';
+import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
+
+/** Microseconds for which a thread tries to get the latch of another shard while it holds latches. */
+const TRY_MICROS = 20;
+/** `settle` requests priority after this number of failed attempts (rule "wait without latches"). */
+const ATTEMPTS_BEFORE_PRIORITY = 8;
+const FIRST_REPLY_BYTES = 4096;
+
+/** The type of key that a client waits for, by WAITER_KIND. */
+const TYPE_OF_KIND: readonly number[] = [0, TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM, TYPE_STREAM];
+const ABSENT = -1;
+
+// These are the outcomes of serving one client.
+const SERVED = 0;
+const SKIPPED = 1;
+const UNSETTLED = 2;
+
+/** One worker's object. `changed`, `flushing` and `swapping` only note keys; no client is served before `serve`. */
+export class ReadyKeys {
+  private readonly executor: Executor;
+  private readonly ctx: CommandContext;
+  private readonly queues: readonly WaiterQueues[];
+  private readonly clients: ClientRecords;
+  private readonly users: Users;
+  private readonly outgoing: Served[];
+  private readonly uptimeMs: () => number;
+  private readonly nowMs: () => number;
+  private readonly shards: number;
+  /** Ready keys (entries of the interest table) and their shards. Those before `head` are done. */
+  private readonly readyShards: number[] = [];
+  private readonly readyEntries: number[] = [];
+  private head = 0;
+  private serving = false;
+  /** A flag for each shard: 1 if it is latched, by the command or for blocked clients. The latter are also in `extra`. */
+  private readonly latched: Uint8Array;
+  private readonly extra: number[] = [];
+  /** Keys with a client that needs a busy latch, and the shards that are needed. */
+  private unsettledShards: number[] = [];
+  private unsettledEntries: number[] = [];
+  private readonly needed: Uint8Array;
+  /** A flag for each shard: 1 if it is settling because of this thread. */
+  private readonly settling: Uint8Array;
+  private attempts = 0;
+  private readonly args = new Args();
+  private readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
+  private readonly who: WaiterRequest = {
+    claimIndex: 0, ticket: 0, worker: 0, rowId: 0, db: 0, options: 0, record: 0, sessionId: 0,
+  };
+
+  constructor(parts: {
+    /** An executor that runs only the commands of blocked clients. */
+    executor: Executor;
+    /** The waiter queues of each shard. */
+    queues: readonly WaiterQueues[];
+    clients: ClientRecords;
+    users: Users;
+    /** The list that collects the messages to the clients. */
+    outgoing: Served[];
+    uptimeMs: () => number;
+    /** Returns the time in unix ms. */
+    nowMs: () => number;
+  }) {
+    this.executor = parts.executor;
+    this.ctx = parts.executor.ctx;
+    this.ctx.mayBlock = false;
+    this.ctx.servesWaiter = true;
+    this.queues = parts.queues;
+    this.clients = parts.clients;
+    this.users = parts.users;
+    this.outgoing = parts.outgoing;
+    this.uptimeMs = parts.uptimeMs;
+    this.nowMs = parts.nowMs;
+    this.shards = parts.queues.length;
+    this.latched = new Uint8Array(this.shards);
+    this.needed = new Uint8Array(this.shards);
+    this.settling = new Uint8Array(this.shards);
+  }
+
+  // ---- ready keys
+
+  /** Notes that a key of a held shard has changed. Clients that wait for it are served at the end of the command. */
+  changed(shard: number, db: number, hash: number, buf: Buffer, start: number, end: number): void {
+    const queues = this.queues[shard];
+    const entry = queues.entryOf(db, hash, buf, start, end);
+    if (entry !== 0) this.ready(shard, entry);
+  }
+
+  private ready(shard: number, entry: number): void {
+    if (!this.queues[shard].markReady(entry)) return;
+    this.readyShards.push(shard);
+    this.readyEntries.push(entry);
+  }
+
+  /** Notes that a database is about to be emptied. Returns true if a client waits for the deletion of a key in it. */
+  flushing(shard: number, db: number): boolean {
+    return this.queues[shard].endCount() > 0 && this.changedAll(shard, db, -1);
+  }
+
+  /** Notes that a database is about to get the keys of `other`. Returns true if clients wait for keys in it. */
+  swapping(shard: number, db: number, other: number): boolean {
+    return this.changedAll(shard, db, other);
+  }
+
+  private changedAll(shard: number, db: number, other: number): boolean {
+    const queues = this.queues[shard];
+    const { table } = queues;
+    table.collect(db);
+    let any = false;
+    for (const entry of table.found) {
+      if (queues.first(entry) === 0) continue;
+      const comes = other >= 0 && table.keyOf(entry, other) !== 0;
+      if (!comes && !queues.isEndAwaited(entry)) continue;
+      this.ready(shard, entry);
+      any = true;
+    }
+    return any;
+  }
+
+  // ---- serving
+
+  /** Serves the clients of ready keys, under the latches of `by`, whose effects are published. */
+  serve(by: CommandContext): void {
+    const { executor } = this;
+    if (this.serving || this.head === this.readyEntries.length) return;
+    this.serving = true;
+    const held = by.held.slice(0, by.heldCount);
+    // The command may have taken long. As in Redis, clients do not get a key that has expired meanwhile.
+    executor.clockMs = this.nowMs();
+    for (const shard of held) this.latched[shard] = 1;
+    while (this.head < this.readyEntries.length) {
+      const at = this.head++;
+      const nowMs = executor.time.advance(this.readyShards[at], executor.clockMs);
+      this.serveKey(this.readyShards[at], this.readyEntries[at], nowMs);
+    }
+    this.head = this.readyShards.length = this.readyEntries.length = 0;
+    this.updateSettling();
+    for (const shard of held) this.latched[shard] = 0;
+    for (const shard of this.extra) {
+      this.latched[shard] = 0;
+      executor.latching.latches[shard].release();
+    }
+    this.extra.length = 0;
+    this.serving = false;
+  }
+
+  private serveKey(shard: number, entry: number, nowMs: number): void {
+    const queues = this.queues[shard];
+    const { ks } = queues.table;
+    for (let waiter = queues.first(entry); waiter !== 0; ) {
+      const h = queues.keyOf(entry, nowMs);
+      const type = h === 0 ? ABSENT : ks.typeOf(h);
+      if (h === 0) this.removeIfExpired(shard, entry, nowMs);
+      if (type === ABSENT && !queues.isEndAwaited(entry)) break;
+      const next = queues.next(waiter);
+      const kind = queues.kindOf(waiter);
+      if (kind === WAITER_KIND.group || TYPE_OF_KIND[kind] === type) {
+        if (this.serveWaiter(shard, waiter) === UNSETTLED) {
+          // The next clients must wait for this one.
+          this.unsettledShards.push(shard);
+          this.unsettledEntries.push(entry);
+          return;
+        }
+      }
+      waiter = next;
+    }
+    queues.unmarkReady(entry);
+  }
+
+  /** Removes a key that counts as absent if it has only expired, as any look-up does. */
+  private removeIfExpired(shard: number, entry: number, nowMs: number): void {
+    const { ctx, executor } = this;
+    const queues = this.queues[shard];
+    const db = queues.databaseOf(entry);
+    const h = queues.table.keyOf(entry, db);
+    if (h === 0) return;
+    ctx.held[0] = shard;
+    ctx.heldCount = 1;
+    ctx.begin(this.args, this.reply, db, nowMs, true);
+    ctx.writes = false;
+    removeExpiredKey(ctx, queues.table.ks, db, h);
+    ctx.stageEffects(null);
+    executor.publish();
+  }
+
+  private serveWaiter(shard: number, waiter: number): number {
+    const { executor, ctx, who, args, reply } = this;
+    const queues = this.queues[shard];
+    const request = queues.requestOf(waiter);
+    queues.load(request, who);
+    if (!this.clients.isClaimable(who.claimIndex, who.ticket)) {
+      queues.unlink(waiter);
+      return SKIPPED;
+    }
+    const command = executor.commands.byId[who.rowId];
+    queues.loadArgs(request, args);
+    executor.router.route(command, args, who.db);
+    const refusal = command.isWrite && !ctx.leads(shard) ? ROLE_CHANGED : this.refuse(command);
+    if (refusal !== null) this.ctx.held[0] = shard;
+    if (refusal !== null) this.ctx.heldCount = 1;
+    else if (!this.latchFor(command)) return UNSETTLED;
+    this.begin();
+    reply.rewind(0);
+    reply.max = executor.memory.maxReplyBytes;
+    reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
+    const isReady = command.spec.isReady;
+    const waitsForTime = executor.isAhead && executor.waitsForTime(command.isWrite, ctx.nowMs);
+    if (refusal === null && !waitsForTime && isReady !== undefined && !isReady(ctx, args)) {
+      this.publishExpired();
+      return SKIPPED;
+    }
+    if (!this.clients.claim(who.claimIndex, who.ticket)) {
+      queues.unlink(waiter);
+      return SKIPPED;
+    }
+    const began = this.uptimeMs();
+    const mustWait =
+      waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args));
+    if (refusal !== null) reply.error(refusal);
+    else if (mustWait) this.publishExpired();
+    else this.run(command);
+    const ranMs = this.uptimeMs() - began;
+    const own = Array.from(ctx.held.subarray(0, ctx.heldCount));
+    const isGone = queues.drop(request, WAITERS_PER_PIECE);
+    this.outgoing.push({
+      worker: who.worker,
+      sessionId: who.sessionId,
+      ticket: who.ticket,
+      kind: mustWait && refusal === null ? SERVED_KIND.again : SERVED_KIND.reply,
+      droppedShard: isGone ? shard : -1,
+      wrote: command.isWrite && refusal === null,
+      ranMs,
+      shards: own,
+      // A reply that is cut travels as an empty one.
+      reply: Buffer.from(reply.buf.subarray(0, reply.isCut ? 0 : reply.pos)),
+    });
+    reply.rewind(0);
+    return SERVED;
+  }
+
+  /** Returns an error if the client's command may no longer run, because the server or the rights of its user have changed while it waited. */
+  private refuse(command: Command): string | null {
+    if (command.isWrite && (this.ctx.process![PROCESS.state] & STATE.readOnly) !== 0) return ROLE_CHANGED;
+    const user = this.users.withNumber(this.clients.userNumber(this.who.record));
+    return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, this.args, this.who.db);
+  }
+
+  /**
+   * Reduces `ctx.held` to latched shards. If the command needs all of its shards, tries to latch the others. Returns false if one was busy, and
+   * `needed` has the shards.
+   */
+  private latchFor(command: Command): boolean {
+    const { ctx, executor, latched, extra } = this;
+    const before = extra.length;
+    let count = 0;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      const shard = ctx.held[i];
+      if (latched[shard] === 0) {
+        if (command.spec.needsAllKeys !== true) continue;
+        if (!this.tryLatch(shard)) {
+          this.releaseFrom(before);
+          for (let k = 0; k < ctx.heldCount; k++) this.needed[ctx.held[k]] = 1;
+          return false;
+        }
+        executor.batch.touch(shard);
+      }
+      ctx.held[count++] = shard;
+    }
+    ctx.heldCount = count;
+    return true;
+  }
+
+  private tryLatch(shard: number): boolean {
+    const latch = this.executor.latching.latches[shard];
+    if (!latch.acquireSpin(TRY_MICROS)) return false;
+    if (this.isSettling(shard)) {
+      latch.release();
+      return false;
+    }
+    this.latched[shard] = 1;
+    this.extra.push(shard);
+    return true;
+  }
+
+  private releaseFrom(before: number): void {
+    while (this.extra.length > before) {
+      const shard = this.extra.pop()!;
+      this.latched[shard] = 0;
+      this.executor.latching.latches[shard].release();
+    }
+  }
+
+  /** Begins the client's command. Its time is not before that of its shards (rule "time per shard"). */
+  private begin(): void {
+    const { executor, ctx, args, reply, who } = this;
+    ctx.begin(args, reply, who.db, executor.enterShards(), (who.options & REQUEST_OPTION.noTouch) !== 0);
+    // `isReady` only reads.
+    ctx.writes = false;
+    ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
+  }
+
+  /** Publishes the removal of expired keys that `isReady` may have caused. */
+  private publishExpired(): void {
+    this.ctx.stageEffects(null);
+    this.executor.publish();
+  }
+
+  private run(command: Command): void {
+    const { executor, args, reply } = this;
+    executor.runCommand(command, args, reply);
+    if (executor.publish()) executor.batch.wrote = true;
+    if (executor.large.active) executor.finishLarge(reply, 0, command);
+  }
+
+  // ---- settling
+
+  private isSettling(shard: number): boolean {
+    return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0 && this.settling[shard] === 0;
+  }
+
+  /** Sets or clears INTEREST.settling of the latched shards. */
+  private updateSettling(): void {
+    const { unsettledShards, settling, ctx } = this;
+    for (let shard = 0; shard < this.shards; shard++) {
+      if (this.latched[shard] === 0) continue;
+      const is = unsettledShards.includes(shard) ? 1 : 0;
+      if (is === settling[shard]) continue;
+      settling[shard] = is;
+      const words = ctx.headerWords[shard];
+      words[SHARD.settlers] += is === 1 ? 1 : -1;
+      if (words[SHARD.settlers] === 0) words[SHARD.interest] &= ~INTEREST.settling;
+      else words[SHARD.interest] |= INTEREST.settling;
+    }
+  }
+
+  /** True if there are clients that only `settle` can serve. */
+  get isUnsettled(): boolean {
+    return this.unsettledEntries.length > 0;
+  }
+
+  /**
+   * Tries to get all latches that are needed, and serves the clients. Returns false if one was busy; this thread will then be woken. With
+   * `mayPrioritize` it may request priority after several failures (rule "wait without latches").
+   */
+  settle(mayPrioritize: boolean): boolean {
+    const { ctx, executor, needed, settling } = this;
+    let count = 0;
+    for (let shard = 0; shard < this.shards; shard++) {
+      if (needed[shard] !== 0 || settling[shard] !== 0) ctx.held[count++] = shard;
+    }
+    ctx.heldCount = count;
+    if (!executor.latching.acquireWaiting(mayPrioritize && ++this.attempts > ATTEMPTS_BEFORE_PRIORITY)) return false;
+    this.attempts = 0;
+    const held = ctx.held.slice(0, count);
+    for (const shard of held) executor.batch.touch(shard);
+    executor.clockMs = this.nowMs();
+    ctx.begin(this.args, this.reply, 0, executor.enterShards(), true);
+    this.readyShards.push(...this.unsettledShards);
+    this.readyEntries.push(...this.unsettledEntries);
+    this.unsettledShards = [];
+    this.unsettledEntries = [];
+    needed.fill(0);
+    this.serve(ctx);
+    for (const shard of held) executor.latching.latches[shard].release();
+    return !this.isUnsettled;
+  }
+}

@@ -1,0 +1,405 @@
+/**
+ * The commands that wait for latches: those of this worker's clients, and forwarded ones. They are retried each time the thread is woken.
+ *
+ * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
+ * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
+ */
+
+import type { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import type { Command } from '../../api/command.ts';
+import { exceptionError } from '../../api/errors.ts';
+import type { PrivateBlocks } from '../../api/large-values.ts';
+import type { Placement } from '../../api/session/placement.ts';
+import type { ServerContext, Session } from '../../api/session/session.ts';
+import { FLAG } from '../../api/spec/spec.ts';
+import { BUSY, CONFIRM, DONE, GATE, REDIRECT, RETRY, RUN, type Verdict } from '../../api/session/verdict.ts';
+import type { ReadTracking } from '../../pubsub/read-tracking.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import type { SlowLogClient } from '../../stats/slow-log.ts';
+import type { CommandReplies } from '../replies/command-replies.ts';
+import type { CommandTiming } from '../command-timing.ts';
+import type { Evictor } from '../memory/evictor.ts';
+import type { Executor } from '../executor.ts';
+import type { ForwardedCommands } from '../rings/forwarded-commands.ts';
+import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from '../gate.ts';
+import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payloads.ts';
+import { usesKeys } from '../modes/session-modes.ts';
+import type { ReadyKeys } from './ready-keys.ts';
+import { refuseByRights, refuseRemotely } from '../rights.ts';
+import type { Forward } from '../rings/ring-messages.ts';
+import type { RingTransport } from '../rings/ring-transport.ts';
+import { flagsWithScript } from '../atomic/script-flags.ts';
+import type { Scripts } from '../atomic/scripts.ts';
+import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
+import { SLICE_MS, StepRun } from './stepped-commands.ts';
+import { execRefused, type Transactions } from '../atomic/transactions.ts';
+
+/** A command requests priority after this number of failed attempts. */
+const ATTEMPTS_BEFORE_PRIORITY = 8;
+/** Stands for the client of a forwarded command if it has disconnected. */
+const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
+
+interface WaitingCommand {
+  /** The client's session, or null if another worker forwarded the command. */
+  readonly session: Session | null;
+  /** The worker that forwarded it, and that worker's number for the request. Both are -1 for a command of this worker. */
+  readonly sender: number;
+  readonly request: number;
+  /** Shared record of the client. */
+  readonly record: number;
+  readonly command: Command;
+  readonly args: Args;
+  readonly db: number;
+  readonly resp: 2 | 3;
+  readonly noTouch: boolean;
+  /** True if the keys that it reads are tracked for client-side caching. */
+  readonly tracks: boolean;
+  attempts: number;
+  /** It waits for snapshot memory, and INFO counts it. */
+  throttled: boolean;
+  /** Long values that are copied already. */
+  privates: PrivateBlocks | null;
+  /** The value of a long payload, as far as it is built. */
+  build: PayloadBuild | null;
+  /** The steps of the command, once they have begun. */
+  steps: StepRun | null;
+}
+
+export interface WaitingCommandsDeps {
+  server: ServerContext;
+  executor: Executor;
+  facts: GateFacts;
+  evictor: Evictor;
+  reply: ReplyWriter;
+  replies: CommandReplies;
+  transport: RingTransport;
+  forwarded: ForwardedCommands;
+  transactions: Transactions;
+  scripts: Scripts;
+  timing: CommandTiming;
+  latchPriority: LatchPriority;
+  readyKeys: ReadyKeys;
+  dispatchAgain: (session: Session, args: Args) => void;
+  /** This thread's counters. */
+  counters: Float64Array;
+}
+
+/**
+ * Returns the gate's error or null. The value that a command is building must not count against it, so maxmemory decides only before the first step.
+ */
+function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
+  if (build === null) return refuseByState(command, facts, bits);
+  return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
+}
+
+/** One worker's queue. `add` copies the arguments, so the input buffer may be reused. */
+export class WaitingCommands {
+  /** Counts the slices of work after which a long command has returned to the event loop. */
+  slices = 0;
+  private readonly deps: WaitingCommandsDeps;
+  private readonly reads: ReadTracking;
+  private items: WaitingCommand[] = [];
+  /** The waiter that has this thread's position in the order of latch priority, or has requested it. */
+  private prioritized: WaitingCommand | ReadyKeys | null = null;
+
+  constructor(deps: WaitingCommandsDeps) {
+    this.deps = deps;
+    this.reads = deps.server.pushes.reads;
+  }
+
+  get isEmpty(): boolean {
+    return this.items.length === 0;
+  }
+
+  /** Parks the session of a command that did not get its latches. `tracks` is true if the keys that it reads are tracked. */
+  add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
+    session.park();
+    this.items.push({
+      session,
+      sender: -1,
+      request: -1,
+      record: session.record,
+      command,
+      args: args.copyOwned(),
+      db: session.db,
+      resp: session.resp,
+      noTouch: session.noTouch,
+      tracks,
+      attempts: 0,
+      throttled: false,
+      privates: this.deps.executor.ctx.large.leave(),
+      build: null,
+      steps: null,
+    });
+    // The first retry registers this thread at the latches.
+    this.deps.transport.pollAgain();
+  }
+
+  addForwarded(message: Forward, sender: number): void {
+    this.items.push({
+      session: null,
+      sender,
+      request: message.request,
+      record: message.record,
+      command: this.deps.executor.commands.byId[message.rowId],
+      args: message.args,
+      db: message.db,
+      resp: message.resp,
+      noTouch: message.noTouch,
+      tracks: message.tracks,
+      attempts: 0,
+      throttled: false,
+      privates: null,
+      build: null,
+      steps: null,
+    });
+  }
+
+  retry(): void {
+    const { readyKeys, latchPriority } = this.deps;
+    if (readyKeys.isUnsettled) this.serveBlockedClients();
+    if (this.items.length > 0) this.attemptAll();
+    // A request for priority cannot be withdrawn before its time has come.
+    if (this.prioritized === null && !this.deps.executor.latching.keepsPriority && latchPriority.mine())
+      latchPriority.end();
+  }
+
+  /** Commands in steps share one slice and take turns, so other clients wait no longer for many of them than for one. */
+  private attemptAll(): void {
+    const { server, transport } = this.deps;
+    const { items } = this;
+    const hadTurn: WaitingCommand[] = [];
+    let endMs = Number.POSITIVE_INFINITY;
+    this.items = [];
+    for (const item of items) {
+      if (!item.command.hasSteps || item === this.prioritized) {
+        if (!this.attempt(item)) this.items.push(item);
+      } else if (server.uptimeMs() < endMs) {
+        endMs = Math.min(endMs, server.uptimeMs() + SLICE_MS);
+        if (!this.attempt(item)) hadTurn.push(item);
+      } else {
+        this.items.push(item);
+        transport.pollAgain();
+      }
+    }
+    for (const item of hadTurn) this.items.push(item);
+  }
+
+  /** Serves blocked clients that need latches of several shards. */
+  private serveBlockedClients(): void {
+    const { executor, server, readyKeys, latchPriority } = this.deps;
+    executor.clockMs = server.nowMs();
+    const priority = this.prioritized === null || this.prioritized === readyKeys;
+    if (priority) this.prioritized = readyKeys;
+    if (readyKeys.settle(priority) || !latchPriority.requested()) this.prioritized = null;
+  }
+
+  /** Tries to run a command. Returns false if it keeps waiting; this thread is then woken when it should be tried again. */
+  private attempt(item: WaitingCommand): boolean {
+    const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
+    const { large, placement } = executor.ctx;
+    large.use(item.privates);
+    if (item.session !== null && item.session.peer === null) {
+      this.abandon(item);
+      return true;
+    }
+    executor.clockMs = server.nowMs();
+    const start = reply.mark();
+    const { resp, max } = reply;
+    reply.resp = item.resp;
+    reply.max = start + (item.session?.peer?.outputCapacity ?? executor.memory.maxReplyBytes);
+    evictor.ensureCapacityFor(item.command, item.args, item.db);
+    const bits = facts.stateBits();
+    const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
+    reply.resp = resp;
+    reply.max = max;
+    if (outcome === REDIRECT) {
+      this.abandon(item);
+      replies.redirect(item.session!, item.command, placement!.error, start);
+      replies.complete(item.session!, start);
+      return true;
+    }
+    if (outcome === RETRY) {
+      this.abandon(item);
+      item.session!.parked = false;
+      this.deps.dispatchAgain(item.session!, item.args);
+      return true;
+    }
+    if (outcome === GATE) transport.pollAgain();
+    if (outcome !== DONE) {
+      item.privates = large.leave();
+      return false;
+    }
+    this.leavePriority(item);
+    endBuild(executor, item.build, server.cleanup);
+    item.steps?.abandon();
+    this.answer(item, start);
+    return true;
+  }
+
+  private abandon(item: WaitingCommand): void {
+    endBuild(this.deps.executor, item.build, this.deps.server.cleanup);
+    item.steps?.abandon();
+    this.deps.executor.ctx.large.dropPrivates();
+    this.setThrottled(item, false);
+    this.leavePriority(item);
+  }
+
+  /** Runs the command if `placement` lets it (rule "open slots are decided under the latch"). */
+  private runIfPlaced(item: WaitingCommand, bits: number, placement: Placement): Verdict {
+    const { executor } = this.deps;
+    const { session, command, args } = item;
+    const verdict = placement.resume(session!, command, args, bits);
+    if (verdict === REDIRECT || verdict === RETRY) return verdict;
+    if (verdict !== CONFIRM) return this.run(item, bits, verdict === BUSY);
+    let confirmed: Verdict = RUN;
+    executor.guard = () => {
+      confirmed = placement.confirm(session!, command, args);
+      return confirmed === RUN;
+    };
+    const outcome = this.run(item, bits, false);
+    executor.guard = null;
+    return confirmed === RUN ? outcome : confirmed;
+  }
+
+  /** Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its placement makes it wait. */
+  private run(item: WaitingCommand, bits: number, isHeld: boolean): Verdict {
+    const { executor, reply, facts, server, timing, transactions, latchPriority } = this.deps;
+    server.users.sync();
+    const transaction = item.command.runsTransaction ? item.session!.multi : null;
+    const flags =
+      transaction === null
+        ? flagsWithScript(server.scripting, item.command, item.args)
+        : transaction.gateFlags(item.command);
+    executor.gateBits = bits & PROCESS_BITS;
+    const state = isHeld ? whileSlotWaits(bits) : bits;
+    const refusal =
+      transaction === null
+        ? (this.refuseUser(item) ?? refuseWaiting(item, facts, state))
+        : refuseByFlags(flags, facts, state);
+    const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
+    this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
+    if (refusal !== null) {
+      executor.ctx.large.dropPrivates();
+      reply.error(transaction === null ? refusal : execRefused(refusal));
+      if (transaction !== null) item.session!.leave();
+      return DONE;
+    }
+    // The end of the pause wakes this thread.
+    if (mustPause) {
+      this.leavePriority(item);
+      return BUSY;
+    }
+    if (item.session !== null) this.reads.begin(item.session, item.tracks);
+    else this.reads.beginForwarded(item.record, item.sender, item.tracks);
+    const isFree = this.prioritized === null || this.prioritized === item;
+    const priority = ++item.attempts > ATTEMPTS_BEFORE_PRIORITY && isFree;
+    if (priority) this.prioritized = item;
+    if (server.hotKeys.isActive) server.hotKeys.beginWaited(item.args);
+    const began = timing.beginWaited(item.command);
+    const outcome =
+      transaction === null
+        ? this.runAlone(item, priority)
+        : transactions.run(item.session!, item.command, true, priority);
+    if (outcome === DONE)
+      timing.endWaited(item.command, item.args, began - (item.steps?.spentMs ?? 0), this.clientOf(item));
+    else if (item.steps !== null) item.steps.spentMs += timing.now() - began;
+    if (priority && !latchPriority.requested()) this.prioritized = null;
+    return outcome;
+  }
+
+  /** Checks the user's rights again, because they may have changed while the command waited. EXEC checks those of queued commands. */
+  private refuseUser({ session, record, command, args, db }: WaitingCommand): string | null {
+    const { users, clients } = this.deps.server;
+    if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
+    const user = users.withNumber(clients.userNumber(record));
+    return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args, db);
+  }
+
+  private runAlone(item: WaitingCommand, priority: boolean): Verdict {
+    const { executor, scripts, reply } = this.deps;
+    const { command, args, db } = item;
+    executor.ctx.session = item.session;
+    if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
+    if (item.session?.hasMode && usesKeys(command))
+      return this.deps.transactions.modes.run(item.session, command, args, reply, true, priority);
+    const shard = executor.router.route(command, args, db);
+    if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, priority);
+    if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
+    if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
+    // A region may have been split while the command waited.
+    if (executor.ctx.hasRegions) return RETRY;
+    reply.error(routeError(shard));
+    return DONE;
+  }
+
+  private runWithBuild(item: WaitingCommand, priority: boolean): Verdict {
+    const { executor, reply } = this.deps;
+    item.build ??= beginBuild(executor, item.command, item.args);
+    executor.ctx.build = item.build;
+    const outcome = item.build.isDone
+      ? executor.executeWaiting(item.command, item.args, reply, item.db, item.noTouch, priority)
+      : continueBuild(executor, item.build, priority);
+    executor.ctx.build = null;
+    if (outcome === GATE) this.endSlice(item);
+    return outcome;
+  }
+
+  private runWithSteps(item: WaitingCommand, priority: boolean): Verdict {
+    const { executor, reply, server } = this.deps;
+    const { command, args, db } = item;
+    let outcome: Verdict;
+    try {
+      item.steps ??= new StepRun(executor, command, args, reply);
+      outcome = item.steps.advance(db, priority, () => server.uptimeMs());
+    } catch (error) {
+      reply.error(exceptionError(command.fullName, error));
+      return DONE;
+    }
+    if (outcome === GATE) this.endSlice(item);
+    if (outcome !== DONE) return outcome;
+    executor.router.route(command, args, db);
+    executor.ctx.stepsResult = item.steps.result;
+    outcome = executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
+    executor.ctx.stepsResult = undefined;
+    return outcome;
+  }
+
+  private endSlice(item: WaitingCommand): void {
+    item.attempts = 0;
+    this.slices++;
+  }
+
+  private setThrottled(item: WaitingCommand, throttled: boolean): void {
+    if (item.throttled === throttled) return;
+    item.throttled = throttled;
+    this.deps.counters[throttled ? COUNTER.throttledWrites : COUNTER.admittedWrites]++;
+  }
+
+  private clientOf(item: WaitingCommand): SlowLogClient {
+    return item.session ?? this.deps.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
+  }
+
+  private leavePriority(item: WaitingCommand): void {
+    if (this.prioritized === item) this.prioritized = null;
+  }
+
+  /** Delivers the reply, which begins at `start` of the reply buffer. */
+  private answer({ session, command, args, sender, request }: WaitingCommand, start: number): void {
+    const { replies, forwarded, server } = this.deps;
+    const { sizeLogs, hotKeys } = server;
+    const bytes = this.deps.reply.pos - start;
+    if (session !== null && session.blocked !== null) return session.peer?.waits();
+    if (session?.isDeferred) return;
+    if (hotKeys.isActive) hotKeys.end(command, args, bytes);
+    if (session === null) return forwarded.sendReply(sender, request, start);
+    sizeLogs.recordReply(command, args, bytes, session);
+    replies.finish(session, command, start);
+    // The rest of a spliced reply comes from other threads.
+    if (session.spliced === null) replies.complete(session, start);
+  }
+}

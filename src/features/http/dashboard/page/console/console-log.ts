@@ -1,0 +1,67 @@
+/** The console's lines and their answers. They last until the user signs out, and are stored nowhere. */
+import { type CommandHelp, readCommandHelp } from './command-help.ts';
+import { wordsOf } from './command-line.ts';
+import { Observable } from '../observable.ts';
+import { replyText } from './reply-text.ts';
+import type { Command, ServerApi } from '../server-api.ts';
+
+const KEPT_ENTRIES = 200;
+/** Each line has a session of its own, so these would have no effect, or no end. */
+const NEEDS_CONNECTION = new Set(
+  'AUTH HELLO RESET QUIT MULTI EXEC DISCARD WATCH UNWATCH MONITOR SUBSCRIBE PSUBSCRIBE SSUBSCRIBE'.split(' '),
+);
+/** Matches the commands whose replies are text with lines. */
+const REPLIES_TEXT = /^(INFO|CLIENT (LIST|INFO)|LATENCY (DOCTOR|GRAPH)|MEMORY DOCTOR|LOLWUT)\b/i;
+
+export interface ConsoleEntry {
+  readonly id: number;
+  readonly db: number;
+  readonly line: string;
+  /** The answer, or null until it has come. */
+  readonly answer: string | null;
+  readonly isError: boolean;
+}
+
+/** Keeps the last 200 lines, and the database that SELECT has chosen. An error becomes the answer of its line. */
+export class ConsoleLog {
+  readonly entries = new Observable<readonly ConsoleEntry[]>([]);
+  readonly help = new Observable<readonly CommandHelp[]>([]);
+  readonly db = new Observable(0);
+  private readonly api: ServerApi;
+  private lastId = 0;
+
+  constructor(api: ServerApi) {
+    this.api = api;
+  }
+
+  /** Loads the descriptions of the commands. A user without the right to see them has no completion. */
+  async loadHelp(): Promise<void> {
+    if (this.help.value.length === 0) this.help.set(await readCommandHelp(this.api).catch(() => []));
+  }
+
+  clear(): void {
+    this.entries.set([]);
+  }
+
+  async run(line: string): Promise<void> {
+    const id = ++this.lastId;
+    const entry: ConsoleEntry = { id, db: this.db.value, line, answer: null, isError: false };
+    this.entries.set([...this.entries.value, entry].slice(-KEPT_ENTRIES));
+    const answer = await this.answerTo(line).catch((error: Error) => error);
+    const isError = answer instanceof Error;
+    const answered = { ...entry, answer: isError ? answer.message : answer, isError };
+    this.entries.set(this.entries.value.map((one) => (one.id === id ? answered : one)));
+  }
+
+  private async answerTo(line: string): Promise<string> {
+    const words: Command | null = wordsOf(line);
+    if (words === null) throw new Error('A quote is missing, or a word goes on behind it.');
+    const name = String(words[0]).toUpperCase();
+    if (NEEDS_CONNECTION.has(name)) {
+      throw new Error(`${name} has no use here: each line runs in a session of its own. Use redis-cli.`);
+    }
+    const reply = await this.api.run(words, this.db.value);
+    if (name === 'SELECT') this.db.set(Number(words[1]));
+    return replyText(reply, REPLIES_TEXT.test(line.trim()));
+  }
+}

@@ -1,0 +1,152 @@
+/** A terminal-style console: Tab completes, and the arrow keys recall earlier lines. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import { type Action, ActionDialog } from '../action-dialog.tsx';
+import { type CommandHelp, completionsOf, helpFor } from './command-help.ts';
+import type { ConsoleEntry, ConsoleLog } from './console-log.ts';
+import { useObserved } from '../observable.ts';
+
+const SHOWN_COMPLETIONS = 8;
+/** These commands cannot be undone, so they need a confirmation. */
+const ASKS_FIRST = /^\s*(FLUSHALL|FLUSHDB|SHUTDOWN)\b/i;
+
+/** Shows `log` and runs lines through it. FLUSHALL, FLUSHDB and SHUTDOWN need a confirmation. */
+export function ConsoleView({ log }: { log: ConsoleLog }) {
+  const entries = useObserved(log.entries);
+  const [action, setAction] = useState<Action | null>(null);
+  const end = useRef<HTMLDivElement>(null);
+  // Keep the newest line in view.
+  useEffect(() => end.current?.scrollIntoView({ block: 'nearest' }), [entries]);
+  useEffect(() => void log.loadHelp(), [log]);
+
+  const run = (line: string) => {
+    if (!ASKS_FIRST.test(line)) return void log.run(line);
+    setAction({
+      title: 'Run this command?',
+      text: line,
+      confirm: 'Run',
+      isDangerous: true,
+      run: async () => void log.run(line),
+    });
+  };
+  return (
+    <section class="card terminal" aria-label="Console">
+      <div class="log" role="log">
+        {entries.length === 0 ? <p class="empty">Commands as in redis-cli, such as SCAN 0 MATCH user:*</p> : null}
+        {entries.map((entry) => (
+          <Entry key={entry.id} entry={entry} />
+        ))}
+        <div ref={end} />
+      </div>
+      <CommandInput log={log} entries={entries} onRun={run} />
+      {action === null ? null : <ActionDialog action={action} onClose={() => setAction(null)} />}
+    </section>
+  );
+}
+
+function Entry({ entry: { db, line, answer, isError } }: { entry: ConsoleEntry }) {
+  return (
+    <div class="entry">
+      <div class="line">
+        <span class="quiet">{promptOf(db)}</span> <bdi>{line}</bdi>
+      </div>
+      <pre class={isError ? 'problem' : ''}>{answer ?? '…'}</pre>
+    </div>
+  );
+}
+
+function promptOf(db: number): string {
+  return db === 0 ? '>' : `db ${db} >`;
+}
+
+interface CommandInputProps {
+  readonly log: ConsoleLog;
+  readonly entries: readonly ConsoleEntry[];
+  readonly onRun: (line: string) => void;
+}
+
+function CommandInput({ log, entries, onRun }: CommandInputProps) {
+  const help = useObserved(log.help);
+  const db = useObserved(log.db);
+  const [line, setLine] = useState('');
+  /** The position in the history, counted backwards. 0 is the new line. */
+  const [back, setBack] = useState(0);
+  const input = useRef<HTMLInputElement>(null);
+  useEffect(() => input.current?.focus(), []);
+  const completions = completionsOf(help, line).slice(0, SHOWN_COMPLETIONS);
+  const complete = ({ name }: CommandHelp) => {
+    setLine(`${name} `);
+    input.current?.focus();
+  };
+  const goBack = (step: number) => {
+    const lines = entries.map((entry) => entry.line).filter((one, i, all) => one !== all[i + 1]);
+    const target = Math.min(lines.length, Math.max(0, back + step));
+    setBack(target);
+    setLine(target === 0 ? '' : lines[lines.length - target]);
+  };
+  const onKeyDown = (event: KeyboardEvent) => {
+    if (event.key === 'Tab' && !event.shiftKey && completions.length > 0) complete(completions[0]);
+    else if (event.key === 'ArrowUp') goBack(1);
+    else if (event.key === 'ArrowDown') goBack(-1);
+    else if (event.key === 'l' && event.ctrlKey) log.clear();
+    else return;
+    event.preventDefault();
+  };
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    if (line.trim() === '') return;
+    onRun(line.trim());
+    setLine('');
+    setBack(0);
+  };
+  return (
+    <form class="prompt" onSubmit={submit}>
+      <Completions completions={completions} help={helpFor(help, line)} onChoose={complete} />
+      <label>
+        <span class="quiet">{promptOf(db)}</span>
+        <span class="unseen">Command</span>
+        <input
+          ref={input}
+          value={line}
+          onInput={(event) => setLine(event.currentTarget.value)}
+          onKeyDown={onKeyDown}
+          autocomplete="off"
+          autocapitalize="off"
+          spellcheck={false}
+          aria-describedby="command-help"
+        />
+        <button type="submit" class="main">
+          Run
+        </button>
+      </label>
+    </form>
+  );
+}
+
+interface CompletionsProps {
+  readonly completions: readonly CommandHelp[];
+  readonly help: CommandHelp | undefined;
+  readonly onChoose: (help: CommandHelp) => void;
+}
+
+function Completions({ completions, help, onChoose }: CompletionsProps) {
+  return (
+    <div class="help" id="command-help">
+      {help === undefined ? null : (
+        <p>
+          <b>{help.name}</b> <span class="code">{help.syntax}</span> <span class="quiet">{help.summary}</span>
+        </p>
+      )}
+      {completions.length === 0 ? null : (
+        <ul aria-label="Completions">
+          {completions.map((one) => (
+            <li key={one.name}>
+              <button type="button" tabIndex={-1} onClick={() => onChoose(one)}>
+                {one.name}
+              </button>
+            </li>
+          ))}
+        </ul>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,94 @@
+/** Finds the keys that need most memory, by asking for the size of each. The server does other work for at least half of the time. */
+import type { Bytes } from '../byte-string.ts';
+import { Observable } from '../observable.ts';
+import { CommandError, type ServerApi } from '../server-api.ts';
+import { InfoFields } from '../server-snapshot.ts';
+
+const SHOWN = 20;
+const KEYS_PER_REQUEST = 500;
+
+export interface BigKey {
+  readonly db: number;
+  readonly name: Bytes;
+  readonly bytes: number;
+  readonly type: string;
+}
+
+export interface BigKeysState {
+  readonly status: 'never' | 'running' | 'stopped' | 'done';
+  /** The keys found so far, largest first. */
+  readonly found: readonly BigKey[];
+  readonly seen: number;
+  readonly total: number;
+  readonly error: Error | null;
+}
+
+/** Searches all databases, and publishes the 20 largest keys in `state`. An error ends up there, too. */
+export class BigKeySearch {
+  readonly state = new Observable<BigKeysState>({ status: 'never', found: [], seen: 0, total: 0, error: null });
+  private readonly api: ServerApi;
+
+  constructor(api: ServerApi) {
+    this.api = api;
+  }
+
+  stop(): void {
+    if (this.state.value.status === 'running') this.change({ status: 'stopped' });
+  }
+
+  async run(): Promise<void> {
+    try {
+      const databases = new InfoFields(String(await this.api.run(['INFO', 'keyspace']))).groups('db');
+      const total = databases.reduce((sum, [, { keys }]) => sum + keys, 0);
+      this.state.set({ status: 'running', found: [], seen: 0, total, error: null });
+      for (const [db] of databases) await this.searchDatabase(Number(db));
+      if (this.isRunning()) this.change({ status: 'done' });
+    } catch (error) {
+      this.change({ status: 'stopped', error: error as Error });
+    }
+  }
+
+  private isRunning(): boolean {
+    return this.state.value.status === 'running';
+  }
+
+  private change(part: Partial<BigKeysState>): void {
+    this.state.set({ ...this.state.value, ...part });
+  }
+
+  private async searchDatabase(db: number): Promise<void> {
+    let cursor: Bytes = '0';
+    do {
+      const began = performance.now();
+      const [next, names] = (await this.api.run(['SCAN', cursor, 'COUNT', KEYS_PER_REQUEST], db)) as [Bytes, Bytes[]];
+      cursor = next;
+      const sizes = await this.api.runAll(
+        names.map((name) => ['MEMORY', 'USAGE', name]),
+        db,
+      );
+      const refusal = sizes.find((size) => size instanceof CommandError);
+      if (refusal instanceof CommandError) throw refusal;
+      // A key that has expired since the scan has no size.
+      await this.merge(
+        db,
+        names.map((name, i) => ({ db, name, bytes: Number(sizes[i] ?? 0), type: '' })),
+      );
+      const tookMs = performance.now() - began;
+      await new Promise((resolve) => setTimeout(resolve, tookMs));
+    } while (cursor !== '0' && this.isRunning());
+  }
+
+  private async merge(db: number, keys: readonly BigKey[]): Promise<void> {
+    const { found, seen } = this.state.value;
+    const known = new Set(found.filter((key) => key.db === db).map(({ name }) => name));
+    const added = keys.filter(({ name }) => !known.has(name));
+    const largest = [...found, ...added].sort((a, b) => b.bytes - a.bytes).slice(0, SHOWN);
+    const untyped = largest.filter(({ type }) => type === '');
+    const types = await this.api.runAll(
+      untyped.map(({ name }) => ['TYPE', name]),
+      db,
+    );
+    const typed = new Map(untyped.map((key, i) => [key, { ...key, type: String(types[i]) }]));
+    this.change({ found: largest.map((key) => typed.get(key) ?? key), seen: seen + keys.length });
+  }
+}

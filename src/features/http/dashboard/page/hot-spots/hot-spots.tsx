@@ -1,0 +1,16 @@
+/** The view of the largest costs: keys by time and traffic, keys by memory, and slow commands. */
+import { BigKeysCard } from './big-keys-card.tsx';
+import { HotKeysCard } from './hot-keys-card.tsx';
+import type { Session } from '../login-session.ts';
+import { SlowCommandsCard } from './slow-commands-card.tsx';
+
+/** Shows three cards. The search for big keys belongs to the session, so it goes on while other views are shown. */
+export function HotSpots({ session }: { session: Session }) {
+  return (
+    <>
+      <HotKeysCard api={session.api} />
+      <SlowCommandsCard api={session.api} />
+      <BigKeysCard search={session.bigKeys} />
+    </>
+  );
+}

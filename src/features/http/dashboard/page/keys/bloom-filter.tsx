@@ -1,0 +1,62 @@
+/** A Bloom filter: its sizes, and whether it has an item. The items themselves are not stored. */
+import { useEffect, useState } from 'preact/hooks';
+import { bytesOfText } from '../byte-string.ts';
+import { Fact } from '../card-parts.tsx';
+import { Refusal } from '../refusal.tsx';
+import { pairsOf, type Reply } from '../server-api.ts';
+import type { ShownKey } from './shown-key.ts';
+import { shortBytes, wholeNumber } from '../units.ts';
+
+function shownFact(name: string, value: Reply): string {
+  if (value === null) return 'does not grow';
+  return name === 'Size' ? shortBytes(Number(value)) : wholeNumber(Number(value));
+}
+
+/** Reads the filter again when `version` or the entered item changes, and offers to add an item. */
+export function BloomFilter({ api, db, name, version, ask }: ShownKey) {
+  const [item, setItem] = useState('');
+  const [loaded, setLoaded] = useState<{ item: string; info: Reply; has: Reply } | null>(null);
+  const [error, setError] = useState<Error | null>(null);
+  // Reload after each change.
+  useEffect(() => {
+    const replies = [api.run(['BF.INFO', name], db), api.run(['BF.EXISTS', name, bytesOfText(item)], db)];
+    Promise.all(replies).then(([info, has]) => {
+      setLoaded({ item, info, has });
+      setError(null);
+    }, setError);
+  }, [api, db, name, version, item]);
+
+  const add = () =>
+    ask({
+      title: 'Add an item',
+      fields: [{ label: 'Item', value: item }],
+      confirm: 'Add',
+      run: async ([text]) => void (await api.run(['BF.ADD', name, bytesOfText(text)], db)),
+    });
+  return (
+    <div class="value">
+      <header>
+        <h3>Bloom filter</h3>
+        <input
+          aria-label="Item"
+          placeholder="An item to look for"
+          onChange={({ currentTarget }) => setItem(currentTarget.value)}
+        />
+        <button type="button" onClick={add}>
+          Add
+        </button>
+      </header>
+      {error === null ? null : <Refusal error={error} />}
+      {loaded === null || loaded.item === '' ? null : (
+        <p role="status">{`"${loaded.item}" was ${loaded.has ? 'probably' : 'never'} added.`}</p>
+      )}
+      <dl class="facts">
+        {pairsOf(loaded?.info ?? []).map(([fact, value]) => (
+          <Fact key={fact} name={fact}>
+            {shownFact(fact, value)}
+          </Fact>
+        ))}
+      </dl>
+    </div>
+  );
+}

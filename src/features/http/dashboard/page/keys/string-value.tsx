@@ -1,0 +1,103 @@
+/** The value of a string: text, formatted JSON, or bytes. */
+import { useEffect, useState } from 'preact/hooks';
+import type { Action } from '../action-dialog.tsx';
+import { type Bytes, beginningOf, bytesOfText, isEditable, isText, textOfBytes } from '../byte-string.ts';
+import { Refusal } from '../refusal.tsx';
+import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
+import { shortBytes } from '../units.ts';
+
+const SHOWN_BYTES = 65_536;
+const SHOWN_HEX_BYTES = 4096;
+
+interface Loaded {
+  readonly value: Bytes;
+  /** The length of the whole value. */
+  readonly length: number;
+}
+
+/** Shows at most the first 64 KiB, or 4 KiB of binary data. Only a text that is shown whole can be edited. */
+export function StringValue(shown: ShownKey) {
+  const { api, db, name, version, ask } = shown;
+  const [loaded, setLoaded] = useState<Loaded | null>(null);
+  const [error, setError] = useState<Error | null>(null);
+  const [isFormatted, setIsFormatted] = useState(true);
+  // Reload after each change.
+  useEffect(() => {
+    const read = async () => {
+      const [length, value] = await api.runAll(
+        [
+          ['STRLEN', name],
+          // One extra byte shows whether the cut splits a character.
+          ['GETRANGE', name, 0, SHOWN_BYTES],
+        ],
+        db,
+      );
+      if (value instanceof Error) throw value;
+      setLoaded({ value: beginningOf(String(value), SHOWN_BYTES), length: Number(length) });
+      setError(null);
+    };
+    read().catch(setError);
+  }, [api, db, name, version]);
+
+  if (error !== null) return <Refusal error={error} />;
+  if (loaded === null) return null;
+  const { value, length } = loaded;
+  const isWhole = value.length >= length;
+  const text = isText(value) ? textOfBytes(value) : null;
+  const json = text === null || !isWhole ? null : formattedJson(text);
+  return (
+    <div class="value">
+      <header>
+        <h3>Value</h3>
+        <span class="quiet">
+          {isWhole ? shortBytes(length) : `the first ${shortBytes(value.length)} of ${shortBytes(length)}`}
+        </span>
+        {json === null ? null : (
+          <label class="check">
+            <input type="checkbox" checked={isFormatted} onChange={() => setIsFormatted(!isFormatted)} />
+            Format JSON
+          </label>
+        )}
+        {isWhole && isEditable(value) ? (
+          <button type="button" onClick={() => ask(editString(shown, value))}>
+            Edit
+          </button>
+        ) : null}
+      </header>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls */}
+      <pre tabIndex={0}>{text === null ? hexDump(value) : isFormatted && json !== null ? json : text}</pre>
+    </div>
+  );
+}
+
+function editString(shown: ShownKey, old: Bytes): Action {
+  const { name } = shown;
+  return {
+    title: 'Edit value',
+    fields: [{ label: 'Value', value: textOfBytes(old) ?? '', isLong: true }],
+    confirm: 'Save',
+    run: ([text]) => saveUnlessChanged(shown, ['GET', name], old, ['SET', name, bytesOfText(text), 'KEEPTTL']),
+  };
+}
+
+function formattedJson(text: string): string | null {
+  if (!/^\s*[[{]/.test(text)) return null;
+  try {
+    return JSON.stringify(JSON.parse(text), null, 2);
+  } catch {
+    return null;
+  }
+}
+
+/** Formats sixteen bytes per line: offset, hex values and ASCII. */
+function hexDump(bytes: Bytes): string {
+  const lines: string[] = [];
+  for (let at = 0; at < Math.min(bytes.length, SHOWN_HEX_BYTES); at += 16) {
+    const part = bytes.slice(at, at + 16);
+    const hex = Array.from(part, (byte) => byte.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
+    const offset = at.toString(16).padStart(6, '0');
+    lines.push(`${offset}  ${hex.padEnd(47)}  ${part.replace(/[^\x20-\x7e]/g, '.')}`);
+  }
+  if (bytes.length > SHOWN_HEX_BYTES) lines.push('…');
+  return lines.join('\n');
+}

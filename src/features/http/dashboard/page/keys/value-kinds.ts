@@ -1,0 +1,170 @@
+/**
+ * Defines how the elements of each data type are read in pages, and which commands change them. To show another type, add it to VALUE_KINDS.
+ * (Strings have no elements: string-value.tsx.)
+ */
+import type { Bytes } from '../byte-string.ts';
+import { type Command, pairsOf, type Reply } from '../server-api.ts';
+
+export interface ValueRow {
+  /** The cells, one for each column. */
+  readonly cells: readonly Bytes[];
+}
+
+export interface ValuePage {
+  readonly rows: readonly ValueRow[];
+  /** The start of the next page, or null if this is the last one. */
+  readonly next: Bytes | null;
+}
+
+export interface ValueKind {
+  readonly columns: readonly string[];
+  /** What an element is called. */
+  readonly element: string;
+  /** Returns the command that counts the elements. */
+  readonly count: (key: Bytes) => Command;
+  /** The start of the first page. */
+  readonly first: Bytes;
+  readonly read: (key: Bytes, from: Bytes, max: number) => Command;
+  readonly parse: (reply: Reply, from: Bytes, max: number) => ValuePage;
+  /** The column that can be changed. `read` gives the command that gets its value, to see whether somebody else has changed it. */
+  readonly edit?: {
+    readonly column: number;
+    readonly read: (key: Bytes, row: ValueRow) => Command;
+    readonly write: (key: Bytes, row: ValueRow, value: Bytes) => Command;
+  };
+  readonly remove?: (key: Bytes, row: ValueRow) => Command;
+  /** The columns that a new element needs. */
+  readonly add?: { readonly columns: readonly number[]; readonly write: (key: Bytes, values: Bytes[]) => Command };
+}
+
+const rowsOf = (cells: Bytes[][]): ValueRow[] => cells.map((row) => ({ cells: row }));
+
+/** Returns a page of a type with an order. `from` is the number of the first element. */
+function ranked(cells: Bytes[][], from: Bytes, max: number): ValuePage {
+  return { rows: rowsOf(cells), next: cells.length < max ? null : String(Number(from) + max) };
+}
+
+/** Returns a page of a type that is scanned. There `from` is the cursor. */
+function scanned(cursor: Reply, cells: Bytes[][]): ValuePage {
+  return { rows: rowsOf(cells), next: cursor === '0' ? null : String(cursor) };
+}
+
+const lastOf = (from: Bytes, max: number) => Number(from) + max - 1;
+
+const list: ValueKind = {
+  columns: ['Index', 'Value'],
+  element: 'element',
+  count: (key) => ['LLEN', key],
+  first: '0',
+  read: (key, from, max) => ['LRANGE', key, from, lastOf(from, max)],
+  parse: (reply, from, max) =>
+    ranked(
+      (reply as Bytes[]).map((value, i) => [String(Number(from) + i), value]),
+      from,
+      max,
+    ),
+  edit: {
+    column: 1,
+    read: (key, { cells }) => ['LINDEX', key, cells[0]],
+    write: (key, { cells }, value) => ['LSET', key, cells[0], value],
+  },
+  add: { columns: [1], write: (key, [value]) => ['RPUSH', key, value] },
+};
+
+const hash: ValueKind = {
+  columns: ['Field', 'Value'],
+  element: 'field',
+  count: (key) => ['HLEN', key],
+  first: '0',
+  read: (key, from, max) => ['HSCAN', key, from, 'COUNT', max],
+  parse: (reply) => {
+    const [cursor, fields] = reply as Reply[];
+    return scanned(cursor, pairsOf(fields) as [Bytes, Bytes][]);
+  },
+  edit: {
+    column: 1,
+    read: (key, { cells }) => ['HGET', key, cells[0]],
+    write: (key, { cells }, value) => ['HSET', key, cells[0], value],
+  },
+  remove: (key, { cells }) => ['HDEL', key, cells[0]],
+  add: { columns: [0, 1], write: (key, [field, value]) => ['HSET', key, field, value] },
+};
+
+const set: ValueKind = {
+  columns: ['Member'],
+  element: 'member',
+  count: (key) => ['SCARD', key],
+  first: '0',
+  read: (key, from, max) => ['SSCAN', key, from, 'COUNT', max],
+  parse: (reply) => {
+    const [cursor, members] = reply as [Bytes, Bytes[]];
+    return scanned(
+      cursor,
+      members.map((member) => [member]),
+    );
+  },
+  remove: (key, { cells }) => ['SREM', key, cells[0]],
+  add: { columns: [0], write: (key, [member]) => ['SADD', key, member] },
+};
+
+const sortedSet: ValueKind = {
+  columns: ['Member', 'Score'],
+  element: 'member',
+  count: (key) => ['ZCARD', key],
+  first: '0',
+  read: (key, from, max) => ['ZRANGE', key, from, lastOf(from, max), 'WITHSCORES'],
+  parse: (reply, from, max) => ranked(pairsOf(reply) as [Bytes, Bytes][], from, max),
+  edit: {
+    column: 1,
+    read: (key, { cells }) => ['ZSCORE', key, cells[0]],
+    write: (key, { cells }, score) => ['ZADD', key, 'XX', score, cells[0]],
+  },
+  remove: (key, { cells }) => ['ZREM', key, cells[0]],
+  add: { columns: [0, 1], write: (key, [member, score]) => ['ZADD', key, score, member] },
+};
+
+/** A stream is shown newest first. The fields of an entry are joined to one text for the screen. */
+const stream: ValueKind = {
+  columns: ['Entry', 'Fields'],
+  element: 'entry',
+  count: (key) => ['XLEN', key],
+  first: '+',
+  read: (key, from, max) => ['XREVRANGE', key, from, '-', 'COUNT', max],
+  parse: (reply, _from, max) => {
+    const entries = reply as [Bytes, Reply][];
+    const cells = entries.map(([id, fields]) => [id, fieldsText(fields)]);
+    // The "(" excludes this entry itself.
+    return { rows: rowsOf(cells), next: cells.length < max ? null : `(${cells[cells.length - 1][0]}` };
+  },
+  remove: (key, { cells }) => ['XDEL', key, cells[0]],
+};
+
+function fieldsText(fields: Reply): Bytes {
+  return pairsOf(fields)
+    .map(([field, value]) => `${field}: ${value}`)
+    .join('\n');
+}
+
+/** A vector set is shown by the names of its elements. */
+const vectorSet: ValueKind = {
+  columns: ['Element'],
+  element: 'element',
+  count: (key) => ['VCARD', key],
+  first: '-',
+  read: (key, from, max) => ['VRANGE', key, from, '+', max],
+  parse: (reply, _from, max) => {
+    const names = reply as Bytes[];
+    return { rows: rowsOf(names.map((name) => [name])), next: names.length < max ? null : `(${names.at(-1)}` };
+  },
+  remove: (key, { cells }) => ['VREM', key, cells[0]],
+};
+
+/** The kinds of values, by the names that TYPE replies. */
+export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = {
+  list,
+  hash,
+  set,
+  zset: sortedSet,
+  stream,
+  vectorset: vectorSet,
+};

@@ -1,0 +1,95 @@
+/** Shows the contents of each shard, and the load of shards and threads. */
+import { shardRates } from '../live-rates.ts';
+import { LoadBar } from '../load-bar.tsx';
+import type { ServerSnapshot } from '../server-snapshot.ts';
+import { shortBytes, shortNumber } from '../units.ts';
+
+interface Snapshots {
+  readonly before: ServerSnapshot | null;
+  readonly now: ServerSnapshot;
+}
+
+/** Shows a row per shard. Loads and waits are means since `before`, and 0 while that is null. */
+export function ShardTable({ before, now }: Snapshots) {
+  const hasJournal = now.info.number('aof_enabled') === 1;
+  return (
+    <section class="card shards" aria-labelledby="shards">
+      <header>
+        <h2 id="shards">Shards</h2>
+      </header>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">Shard</th>
+            <th scope="col" class="number">
+              Keys
+            </th>
+            <th scope="col" class="number">
+              Memory
+            </th>
+            <th scope="col">Load</th>
+            <th scope="col" class="number">
+              Latch waits/s
+            </th>
+            {hasJournal ? (
+              <th scope="col" class="number">
+                Not synced
+              </th>
+            ) : null}
+          </tr>
+        </thead>
+        <tbody>
+          {shardRates(before ?? now, now).map((shard, i) => (
+            <tr key={i}>
+              <th scope="row">{i}</th>
+              <td class="number">{shortNumber(shard.keys)}</td>
+              <td class="number">{shortBytes(shard.bytes)}</td>
+              <td>
+                <LoadBar share={shard.load} />
+              </td>
+              <td class="number">{shortNumber(shard.latchWaits)}</td>
+              {hasJournal ? <td class="number">{shortBytes(shard.unsynced)}</td> : null}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
+/** Shows a row per worker. Its load is the share of the time since `before` in which its event loop was busy. */
+export function WorkerTable({ before, now }: Snapshots) {
+  const elapsedMs = before === null ? 0 : now.timeMs - before.timeMs;
+  return (
+    <section class="card workers" aria-labelledby="workers">
+      <header>
+        <h2 id="workers">Workers</h2>
+      </header>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">Worker</th>
+            <th scope="col" class="number">
+              Clients
+            </th>
+            <th scope="col">Load</th>
+          </tr>
+        </thead>
+        <tbody>
+          {now.workers.map(({ busyMs, clients }, i) => {
+            const busy = busyMs - (before?.workers[i]?.busyMs ?? busyMs);
+            return (
+              <tr key={i}>
+                <th scope="row">{i}</th>
+                <td class="number">{shortNumber(clients)}</td>
+                <td>
+                  <LoadBar share={elapsedMs === 0 ? 0 : Math.min(1, busy / elapsedMs)} />
+                </td>
+              </tr>
+            );
+          })}
+        </tbody>
+      </table>
+    </section>
+  );
+}

@@ -1,0 +1,72 @@
+/** A card with a line chart over time. It shows the latest values, or those under the pointer. All charts show the same moment. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import uPlot from 'uplot';
+import type { Sample } from '../../load-sample.ts';
+import { type ChartForm, chartOptions, clockTime, columnsOf, sizeOf } from './chart-options.ts';
+import { onThemeChange } from '../theme-choice.tsx';
+
+interface TimeChartProps extends ChartForm {
+  readonly title: string;
+  readonly samples: readonly Sample[];
+  readonly rangeMs: number;
+  readonly note?: string;
+}
+
+/** Needs `samples` oldest first. The lines and axes of the plot are fixed at the first drawing. */
+export function TimeChart(props: TimeChartProps) {
+  const { title, lines, samples, rangeMs, format, note } = props;
+  const container = useRef<HTMLDivElement>(null);
+  const chart = useRef<uPlot | null>(null);
+  const newest = useRef({ samples, rangeMs });
+  newest.current = { samples, rangeMs };
+  const [pointed, setPointed] = useState<number | null>(null);
+
+  // The lines and units of a chart never change.
+  useEffect(() => {
+    const element = container.current!;
+    const rangeOf = (): [number, number] => {
+      const { samples, rangeMs } = newest.current;
+      const end = samples.at(-1)?.timeMs ?? Date.now();
+      // A page that was just opened has few samples, so it shows a shorter range.
+      const shownMs = Math.min(rangeMs, Math.max(rangeMs / 5, end - (samples[0]?.timeMs ?? end)));
+      return [(end - shownMs) / 1000, end / 1000];
+    };
+    const made = new uPlot(chartOptions(props, element, rangeOf, setPointed), columnsOf(lines, samples), element);
+    chart.current = made;
+    const resized = new ResizeObserver(() => made.setSize(sizeOf(element)));
+    resized.observe(element);
+    const endColours = onThemeChange(() => made.redraw(false));
+    return () => {
+      resized.disconnect();
+      endColours();
+      made.destroy();
+    };
+  }, []);
+
+  const end = samples.at(-1)?.timeMs;
+  // The samples array can grow in place, so `end` is a dependency too.
+  useEffect(() => chart.current?.setData(columnsOf(lines, samples)), [samples, end, rangeMs]);
+
+  const shown = (pointed === null ? undefined : samples[pointed]) ?? samples.at(-1);
+  return (
+    <section class="card chart" aria-label={title}>
+      <header>
+        <h2>{title}</h2>
+        {pointed !== null && shown !== undefined ? <time class="quiet">{clockTime(shown.timeMs)}</time> : null}
+        {pointed === null && note !== undefined ? <span class="quiet">{note}</span> : null}
+      </header>
+      <dl class={lines.length === 1 ? 'figures single' : 'figures'}>
+        {lines.map(({ measure, label, color }) => (
+          <div key={measure}>
+            <dt>{label}</dt>
+            <dd>
+              {lines.length === 1 ? null : <i class={`swatch ${color}`} />}
+              {shown === undefined || shown[measure] === null ? '–' : format(shown[measure])}
+            </dd>
+          </div>
+        ))}
+      </dl>
+      <div class="plot" ref={container} aria-hidden="true" />
+    </section>
+  );
+}

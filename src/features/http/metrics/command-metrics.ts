@@ -1,0 +1,95 @@
+/** Metrics with a label for each command, database, error or event, with the names and types of redis_exporter. */
+
+import { infoCommands } from '../../../engine/api/spec/info-commands.ts';
+import type { ServerContext } from '../../../engine/api/session/session.ts';
+import type { LatencySample } from '../../../engine/stats/latency-events.ts';
+import type { MetricText } from './metric-text.ts';
+
+/** Adds the counters of each command that has been used and, with latency-tracking, its histogram and percentiles. */
+export function addCommandMetrics(metrics: MetricText, server: ServerContext): void {
+  const { commandStats, latencyHistograms, settings } = server;
+  const used = infoCommands(server.commands).flatMap(({ name, ids }) => {
+    const stats = ids.map((id) => commandStats.stats(id));
+    const sum = (key: 'calls' | 'micros' | 'rejected' | 'failed'): number =>
+      stats.reduce((total, one) => total + one[key], 0);
+    const [calls, rejected, failed] = [sum('calls'), sum('rejected'), sum('failed')];
+    return calls + rejected + failed === 0 ? [] : [{ name, ids, calls, rejected, failed, micros: sum('micros') }];
+  });
+  const add = (name: string, help: string, value: (command: (typeof used)[number]) => number): void =>
+    metrics.each(`redis_commands_${name}`, 'counter', help, used, ({ name }) => ({ cmd: name }), value);
+  add('total', 'Calls of the command.', ({ calls }) => calls);
+  add('duration_seconds_total', 'Time that the command took.', ({ micros }) => micros / 1e6);
+  add('rejected_calls_total', 'Calls that were refused before the command ran.', ({ rejected }) => rejected);
+  add('failed_calls_total', 'Calls that returned an error.', ({ failed }) => failed);
+  if (!settings.flag('latency-tracking')) return;
+
+  const histogram = 'redis_commands_latencies_usec';
+  metrics.begin(histogram, 'histogram', 'Calls of the command by duration in microseconds.');
+  for (const { name, ids, calls, micros } of used) {
+    const steps = latencyHistograms.cumulative(ids, calls);
+    if (steps.length === 0) continue;
+    for (const [limit, count] of steps) metrics.sample(`${histogram}_bucket`, { cmd: name, le: limit }, count);
+    metrics.sample(`${histogram}_bucket`, { cmd: name, le: '+Inf' }, calls);
+    metrics.sample(`${histogram}_sum`, { cmd: name }, micros);
+    metrics.sample(`${histogram}_count`, { cmd: name }, calls);
+  }
+  const percents = settings.text('latency-tracking-info-percentiles').split(' ').filter(Boolean).map(Number);
+  const summary = 'redis_latency_percentiles_usec';
+  metrics.begin(summary, 'summary', 'Percentiles of the duration of the command in microseconds.');
+  for (const { name, ids, calls, micros } of used) {
+    const values = latencyHistograms.percentiles(ids, percents);
+    if (values === null) continue;
+    for (const [i, percent] of percents.entries()) metrics.sample(summary, { cmd: name, quantile: percent }, values[i]);
+    metrics.sample(`${summary}_sum`, { cmd: name }, micros);
+    metrics.sample(`${summary}_count`, { cmd: name }, calls);
+  }
+}
+
+/** Adds the key counts of each database, summed over the shards. It takes no latch. */
+export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): void {
+  const sum = (of: (space: ServerContext['spaces'][number]) => number): number =>
+    server.spaces.reduce((total, space) => total + of(space), 0);
+  const databases = Array.from({ length: server.databases }, (_, db) => db);
+  const add = (name: string, help: string, only: readonly number[], value: (db: number) => number): void =>
+    metrics.each(`redis_db_${name}`, 'gauge', help, only, (db) => ({ db: `db${db}` }), value);
+  const filled = databases.filter((db) => sum((space) => space.count(db)) > 0);
+  add('keys', 'Keys of the database.', databases, (db) => sum((space) => space.count(db)));
+  add('keys_expiring', 'Keys with an expiry time.', databases, (db) => sum((space) => space.expiries.count(db)));
+  add('avg_ttl_seconds', 'Estimated average time to live.', filled, (db) => server.averageTtl(db) / 1000);
+  add('keys_with_expiring_items', 'Hashes that have fields with an expiry time.', filled, (db) =>
+    sum((space) => space.fieldExpiries.count(db)),
+  );
+}
+
+/** Adds the metrics of errors, SLOWLOG, LATENCY and some settings. */
+export function addLogMetrics(metrics: MetricText, server: ServerContext): void {
+  const { slowLog, latencyEvents, errorStats, settings } = server;
+  const errors = errorStats.stats();
+  metrics.each(
+    'redis_errors_total',
+    'counter',
+    'Errors by their code.',
+    errors,
+    ({ code }) => ({ err: code }),
+    ({ count }) => count,
+  );
+  const [last] = slowLog.newest(1);
+  metrics.single('redis_slowlog_length', 'gauge', 'Entries of SLOWLOG.', slowLog.length());
+  metrics.single('redis_slowlog_last_id', 'gauge', 'Id of the last entry of SLOWLOG.', last?.id ?? 0);
+  const seconds = (last?.micros ?? 0) / 1e6;
+  metrics.single('redis_last_slow_execution_duration_seconds', 'gauge', 'Duration of the last slow command.', seconds);
+  const events = latencyEvents.all();
+  const spike = (name: string, help: string, value: (sample: LatencySample) => number): void =>
+    metrics.each(
+      `redis_latency_spike_${name}`,
+      'gauge',
+      help,
+      events,
+      (one) => ({ event_name: one.event }),
+      (one) => value(one.samples.at(-1)!),
+    );
+  spike('last', 'Unix time of the last event of LATENCY.', ({ unixSeconds }) => unixSeconds);
+  spike('duration_seconds', 'Duration of the last event of LATENCY.', ({ latencyMs }) => latencyMs / 1000);
+  for (const name of ['maxclients', 'maxmemory'] as const)
+    metrics.single(`redis_config_${name}`, 'gauge', `The setting ${name}.`, settings.number(name));
+}

@@ -1,0 +1,74 @@
+/**
+ * Serves `/metrics` for Prometheus: `redis_…` as redis_exporter has them, `skein_…` for what only Skein has.
+ *
+ * prom-client does not fit: it keeps counters of its own, while these exist already in shared memory, and has no way to show a histogram that
+ * somebody else has counted.
+ */
+
+import { SKEIN_VERSION } from '../../../config/version.ts';
+import type { ServerContext } from '../../../engine/api/session/session.ts';
+import { failedChecks } from '../../../engine/stats/health.ts';
+import { infoText } from '../../../engine/stats/info.ts';
+import { addCommandMetrics, addDatabaseMetrics, addLogMetrics } from './command-metrics.ts';
+import type { HttpExchange } from '../http-exchange.ts';
+import { addInfoMetrics } from './info-metrics.ts';
+import { MetricText } from './metric-text.ts';
+import { addRaftMetrics } from './raft-metrics.ts';
+import { type ShardStats, shardStats, workerStats } from '../server-stats.ts';
+
+/** Sends all metrics as one text. It does not check the user's rights. */
+export function answerMetrics(exchange: HttpExchange): void {
+  exchange.send(200, 'text/plain; version=0.0.4; charset=utf-8', metricsOf(exchange.client.server));
+}
+
+function metricsOf(server: ServerContext): string {
+  const metrics = new MetricText();
+  metrics.single('redis_up', 'gauge', 'The server answers.', 1);
+  addInfoMetrics(metrics, infoText(server, ['default'], []), server.nowMs());
+  addDatabaseMetrics(metrics, server);
+  addCommandMetrics(metrics, server);
+  addLogMetrics(metrics, server);
+  addHealthMetrics(metrics, server);
+  addSkeinMetrics(metrics, server);
+  addRaftMetrics(metrics, server);
+  return metrics.text;
+}
+
+/** Every reason that this server can have is always there, so that a series does not begin with its first failure. */
+function addHealthMetrics(metrics: MetricText, server: ServerContext): void {
+  const failed = new Set(failedChecks(server).map(({ reason }) => reason));
+  metrics.single('skein_ready', 'gauge', 'The server can do its job now.', +(failed.size === 0));
+  metrics.begin('skein_not_ready', 'gauge', 'The server is not ready for this reason.');
+  for (const reason of new Set(server.health.checks.map((check) => check.reason)))
+    metrics.sample('skein_not_ready', { reason }, +failed.has(reason));
+}
+
+function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
+  metrics.begin('skein_info', 'gauge', 'Versions.');
+  metrics.sample('skein_info', { version: SKEIN_VERSION, node_version: process.versions.node }, 1);
+  const workers = workerStats(server).map((stats, worker) => ({ worker, ...stats }));
+  const byWorker = ({ worker }: { worker: number }): { worker: number } => ({ worker });
+  const worker = (name: string, type: 'gauge' | 'counter', help: string, value: (one: (typeof workers)[0]) => number) =>
+    metrics.each(`skein_worker_${name}`, type, help, workers, byWorker, value);
+  worker('clients', 'gauge', 'Connections of the worker.', ({ clients }) => clients);
+  worker('commands_total', 'counter', 'Commands that the worker has run.', ({ commands }) => commands);
+  worker('busy_seconds_total', 'counter', 'Time in which its event loop was not idle.', ({ busyMs }) => busyMs / 1000);
+
+  const shards = Array.from(server.spaces.keys(), (shard) => ({ shard, ...shardStats(server, shard) }));
+  const shard = (name: string, type: 'gauge' | 'counter', help: string, value: (one: ShardStats) => number): void =>
+    metrics.each(`skein_shard_${name}`, type, help, shards, ({ shard }) => ({ shard }), value);
+  shard('keys', 'gauge', 'Keys of the shard.', ({ keys }) => keys);
+  shard('memory_bytes', 'gauge', 'Memory that its data uses.', ({ bytes }) => bytes);
+  shard('busy_seconds_total', 'counter', 'Estimated time of its commands.', ({ busyMicros }) => busyMicros / 1e6);
+  shard('latch_waits_total', 'counter', 'Commands that waited for the shard.', ({ latchWaits }) => latchWaits);
+  shard('journal_unwritten_bytes', 'gauge', 'Bytes of its journal that are not in the file yet.', (one) => {
+    return one.journalHead - one.journalWritten;
+  });
+  shard('journal_unsynced_bytes', 'gauge', 'Bytes of its journal that are not on stable storage yet.', (one) => {
+    return one.journalHead - one.journalDurable;
+  });
+  const { snapshotMemory, counters } = server;
+  metrics.single('skein_snapshot_memory_limit_bytes', 'gauge', 'See snapshot-memory.', snapshotMemory.boundBytes());
+  const waited = counters.sum('throttledWrites');
+  metrics.single('skein_snapshot_throttled_writes_total', 'counter', 'Writes that waited for a snapshot.', waited);
+}

@@ -1,0 +1,58 @@
+/** The metrics of a member of a Raft group. */
+import type { ServerContext } from '../../../engine/api/session/session.ts';
+import { NOBODY } from '../../raft/core/raft-types.ts';
+import { dataAgeMs, isReachable, membersOf, openRegions } from '../../raft/group-view.ts';
+import { MODE, type RegionWords, STATUS } from '../../raft/raft-memory.ts';
+import type { MetricText } from './metric-text.ts';
+
+/** Adds the metrics `skein_raft_…`, most of them for each region. Adds nothing without Raft. */
+export function addRaftMetrics(metrics: MetricText, { features: { raft }, counters, uptimeMs }: ServerContext): void {
+  if (raft === undefined) return;
+  const regions = openRegions(raft);
+  const gauge = (name: string, help: string, value: (region: RegionWords) => number): void =>
+    metrics.each(`skein_raft_${name}`, 'gauge', help, regions, ({ number }) => ({ region: number }), value);
+  gauge('is_leader', 'This node leads the region.', ({ mode }) => +(mode >= MODE.paused));
+  gauge('has_leader', 'This node knows a leader.', ({ status }) => +(status[STATUS.leader] !== NOBODY));
+  gauge('term', 'Rises with each election.', ({ status }) => status[STATUS.term]);
+  gauge('commit_index', 'The last log entry that a majority has.', ({ status }) => status[STATUS.committed]);
+  gauge('applied_index', 'The last committed log entry in memory.', ({ status }) => status[STATUS.applied]);
+  gauge('disk_ok', 'The log can be written.', ({ description }) => +(description.read()?.disk === 'ok'));
+  gauge(
+    'is_repairing',
+    'The data is discarded, because a log entry cannot be applied.',
+    (region) => +region.isRepairing,
+  );
+  metrics.each(
+    'skein_raft_repairs_total',
+    'counter',
+    'Log entries that could not be applied.',
+    regions,
+    ({ number }) => ({ region: number }),
+    ({ description }) => description.read()?.repairs ?? 0,
+  );
+  gauge(
+    'data_age_seconds',
+    'Greatest age of the data here. Negative: unknown.',
+    (region) => dataAgeMs(region, uptimeMs()) / 1000,
+  );
+  metrics.each(
+    'skein_raft_member_reachable',
+    'gauge',
+    'This node has a link to the member.',
+    membersOf(raft),
+    ({ host, port }) => ({ member: `${host}:${port}` }),
+    ({ id }) => +isReachable(raft, id),
+  );
+  metrics.single(
+    'skein_raft_stale_disks_total',
+    'counter',
+    'Members that this node, as leader, has found with an old copy of their disk.',
+    raft.node.read()?.staleDisks ?? 0,
+  );
+  metrics.single(
+    'skein_raft_relayed_commands_total',
+    'counter',
+    'Commands passed on to a leader.',
+    counters.sum('relayedCommands'),
+  );
+}

@@ -1,0 +1,111 @@
+/**
+ * The library cjson.
+ *
+ * As in Redis, the table is read-only for scripts, but its settings are not. The engine calls `resetJsonSettings` before each script, so what one
+ * script sets does not affect the next.
+ */
+import { badArgument, checkInteger, checkText } from '../../runtime/arguments.ts';
+import type { LuaFunction, LuaValue } from '../../runtime/lua-values.ts';
+import { LuaTable } from '../../runtime/table.ts';
+import { decodeJson, JSON_NULL } from './json-decode.ts';
+import { encodeJson } from './json-encode.ts';
+import { JsonSettings } from './json-settings.ts';
+
+export { JSON_NULL };
+
+const MAX_INT = 2 ** 31 - 1;
+const MAX_PRECISION = 14;
+
+const settings = new JsonSettings();
+export const jsonLibrary = jsonLibraryWith(settings);
+
+/** Gives all settings of `jsonLibrary` their first values again. */
+export function resetJsonSettings(): void {
+  if (!settings.isChanged) return;
+  Object.assign(settings, new JsonSettings());
+}
+
+function jsonLibraryWith(settings: JsonSettings): LuaTable {
+  return LuaTable.of({
+    encode(value: LuaValue) {
+      if (arguments.length !== 1) badArgument(1, 'encode', 'expected 1 argument');
+      return encodeJson(value, settings);
+    },
+    decode(text: LuaValue) {
+      if (arguments.length !== 1) badArgument(1, 'decode', 'expected 1 argument');
+      return decodeJson(typeof text === 'string' ? text : checkText(text, 1, 'decode', 1), settings);
+    },
+    encode_sparse_array(...args: LuaValue[]) {
+      const name = 'encode_sparse_array';
+      change(settings, args, 3, name);
+      const [isConverted, ratio, safe] = args;
+      if (isConverted !== undefined) settings.sparseAsObject = readSwitch(isConverted, name);
+      if (ratio !== undefined) settings.sparseRatio = readInteger(ratio, 2, name, 0, MAX_INT);
+      if (safe !== undefined) settings.safeLength = readInteger(safe, 3, name, 0, MAX_INT);
+      return [settings.sparseAsObject, settings.sparseRatio, settings.safeLength];
+    },
+    encode_max_depth: integerSetting(settings, 'encodeDepth', 'encode_max_depth', MAX_INT),
+    decode_max_depth: integerSetting(settings, 'decodeDepth', 'decode_max_depth', MAX_INT),
+    encode_number_precision: integerSetting(settings, 'precision', 'encode_number_precision', MAX_PRECISION),
+    encode_keep_buffer: switchSetting(settings, 'keepsBuffer', 'encode_keep_buffer'),
+    encode_invalid_numbers(...args: LuaValue[]) {
+      const name = 'encode_invalid_numbers';
+      change(settings, args, 1, name);
+      const [value] = args;
+      if (value === 'null') settings.encodeInvalid = 'null';
+      else if (value !== undefined) settings.encodeInvalid = readSwitch(value, name);
+      return settings.encodeInvalid;
+    },
+    decode_invalid_numbers: switchSetting(settings, 'decodeInvalid', 'decode_invalid_numbers'),
+    decode_array_with_array_mt: switchSetting(settings, 'marksArrays', 'decode_array_with_array_mt'),
+    new: () => jsonLibraryWith(new JsonSettings()),
+    null: JSON_NULL,
+    _NAME: 'cjson',
+    _VERSION: '2.1.0',
+  });
+}
+
+function integerSetting(
+  settings: JsonSettings,
+  field: 'encodeDepth' | 'decodeDepth' | 'precision',
+  name: string,
+  max: number,
+): LuaFunction {
+  return (...args: LuaValue[]) => {
+    change(settings, args, 1, name);
+    if (args[0] !== undefined) settings[field] = readInteger(args[0], 1, name, 1, max);
+    return settings[field];
+  };
+}
+
+function switchSetting(
+  settings: JsonSettings,
+  field: 'keepsBuffer' | 'decodeInvalid' | 'marksArrays',
+  name: string,
+): LuaFunction {
+  return (...args: LuaValue[]) => {
+    change(settings, args, 1, name);
+    if (args[0] !== undefined) settings[field] = readSwitch(args[0], name);
+    return settings[field];
+  };
+}
+
+/** Begins a function that changes settings. */
+function change(settings: JsonSettings, args: readonly LuaValue[], max: number, name: string): void {
+  settings.isChanged = true;
+  if (args.length > max) badArgument(max + 1, name, 'found too many arguments');
+}
+
+/** Reads an integer argument. Errors about the range name the first argument, as in the original cjson. */
+function readInteger(value: LuaValue, number: number, name: string, min: number, max: number): number {
+  const n = checkInteger(value, number, name, number) | 0;
+  if (n < min || n > max) badArgument(1, name, `expected integer between ${min} and ${max}`);
+  return n;
+}
+
+function readSwitch(value: LuaValue, name: string): boolean {
+  if (typeof value === 'boolean') return value;
+  const text = checkText(value, 1, name, 1);
+  if (text !== 'on' && text !== 'off') badArgument(1, name, `invalid option '${text}'`);
+  return text === 'on';
+}

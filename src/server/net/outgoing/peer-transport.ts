@@ -1,0 +1,32 @@
+/** TCP or, with `tls-cluster`, TLS between nodes that speak a protocol of their own. */
+
+import net from 'node:net';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { dial } from './dial.ts';
+import { acceptCheckedTls } from '../node-internals/tls-accepting.ts';
+import { tlsLibrary } from '../tls/tls-library.ts';
+import { readClientMaterial, readTlsMaterial } from '../tls/tls-material.ts';
+
+export interface Transport {
+  connect(host: string, port: number): net.Socket;
+  /** Returns the socket to use in place of an accepted one. */
+  accept(socket: net.Socket): net.Socket;
+}
+
+export const PLAIN_TRANSPORT: Transport = {
+  connect: (host, port) => net.connect({ host, port }),
+  accept: (socket) => socket,
+};
+
+/** Returns the transport that the settings ask for, reading the certificates now. Throws TlsSettingsError. */
+export function transportOf(settings: SettingsStore): Transport {
+  if (!settings.flag('tls-cluster'))
+    return { ...PLAIN_TRANSPORT, connect: (host, port) => dial(settings, host, port, { tls: false }) };
+  const tls = tlsLibrary();
+  const server = tls.createSecureContext(readTlsMaterial(settings));
+  const client = tls.createSecureContext(readClientMaterial(settings));
+  return {
+    connect: (host, port) => dial(settings, host, port, { tls: client }),
+    accept: (raw) => acceptCheckedTls(raw, server, true),
+  };
+}

@@ -1,0 +1,222 @@
+/**
+ * The client for commands to other nodes, such as those that move keys. Each reply must be one line, or an array of
+ * one such reply.
+ */
+
+import type net from 'node:net';
+import Denque from 'denque';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Host, Timer } from '../../../env/host.ts';
+import { type Reply, ReplyDecoder } from '../../../resp/reply-decoder.ts';
+import { dial } from './dial.ts';
+
+/** The arguments of a command. Strings are latin1, and an array is one argument in pieces. */
+export type Words = readonly (string | number | Buffer | Buffer[])[];
+
+/** The max size of one write, which bounds the time for encryption. The timeout starts again after each write. */
+const WRITE_BYTES = 256 * 1024;
+/** Shorter buffers are copied, and share a write. */
+const SHORT_BYTES = 16 * 1024;
+/** A text of 64 KiB, and its frame. */
+const MAX_REPLY_BYTES = 65 * 1024;
+const MAX_TIMER_MS = 2 ** 31 - 1;
+const KEEP_ALIVE_MS = 5000;
+const MARKS: Partial<Record<Reply['kind'], string>> = {
+  status: '+',
+  error: '-',
+  integer: ':',
+  string: '$',
+  nil: '*-1',
+};
+
+/** The reason why a RespLink has ended. `phase` says what the link was doing then. */
+export class RespLinkError extends Error {
+  readonly phase: 'connecting' | 'writing' | 'reading';
+  readonly isTimeout: boolean;
+
+  constructor(message: string, phase: RespLinkError['phase'], isTimeout: boolean) {
+    super(message);
+    this.phase = phase;
+    this.isTimeout = isTimeout;
+  }
+}
+
+interface Request {
+  count: number;
+  lines: string[];
+  /** True if a reply may be a bulk string. Its header is dropped. */
+  allowsBulk: boolean;
+  resolve(lines: string[]): void;
+  reject(error: RespLinkError): void;
+}
+
+/** Connects when it is created, and pipelines commands. After its first error or timeout it is closed, and all calls reject. */
+export class RespLink {
+  /** The link fails if it waits this long for a reply and no bytes move. */
+  timeoutMs: number;
+  /** Why the link has ended, or null while it is open. */
+  error: RespLinkError | null = null;
+  /** If set, the next timeout calls it instead, and the link waits once more. */
+  onSilence: (() => void) | null = null;
+  private readonly host: Host;
+  private socket: net.Socket | null = null;
+  private timer: Timer | null = null;
+  private isConnected = false;
+  private isWriting = false;
+  private readonly unsent = new Denque<Buffer>();
+  private readonly requests = new Denque<Request>();
+  private readonly decoder = new ReplyDecoder({ maxBytes: MAX_REPLY_BYTES });
+
+  /** Uses TLS if `tls-cluster` is set. */
+  constructor(thread: { host: Host; settings: SettingsStore }, name: string, port: number, timeoutMs: number) {
+    const { host, settings } = thread;
+    this.host = host;
+    this.timeoutMs = timeoutMs;
+    const onConnect = host.guard(() => {
+      this.isConnected = true;
+      this.writeNext();
+    }, undefined);
+    try {
+      this.socket = dial(settings, name, port, { tls: settings.flag('tls-cluster'), onConnect });
+    } catch (error) {
+      this.fail((error as Error).message);
+      return;
+    }
+    const onData = host.guard((bytes: Buffer) => this.onData(bytes), undefined);
+    // A name with several addresses fails with only a code.
+    const onError = host.guard(
+      (error: NodeJS.ErrnoException) => this.fail(error.message || String(error.code)),
+      undefined,
+    );
+    const onEnd = host.guard(() => this.fail('the target has closed the connection'), undefined);
+    this.socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).unref();
+    this.socket.on('data', onData).on('error', onError).on('end', onEnd);
+  }
+
+  /** Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with RespLinkError. Calls may overlap. */
+  async call(...words: Words): Promise<string> {
+    return (await this.pipeline([words]))[0];
+  }
+
+  /** Like `call`, for a command that may also reply with a bulk string of up to 64 KiB. That is returned as '$' and its text. */
+  async callForText(...words: Words): Promise<string> {
+    return (await this.send([words], true))[0];
+  }
+
+  /** Sends several commands like `call`. Long buffers are not copied, and must not change until the replies are there. */
+  pipeline(commands: readonly Words[]): Promise<string[]> {
+    return this.send(commands, false);
+  }
+
+  /** The IP addresses of the two ends. The link must be connected. */
+  get addresses(): { local: string; remote: string } {
+    return { local: this.socket!.localAddress!, remote: this.socket!.remoteAddress! };
+  }
+
+  private send(commands: readonly Words[], allowsBulk: boolean): Promise<string[]> {
+    if (this.error !== null) return Promise.reject(this.error);
+    if (commands.length === 0) return Promise.resolve([]);
+    return new Promise((resolve, reject) => {
+      for (const piece of piecesOf(commands)) this.unsent.push(piece);
+      const request = { count: commands.length, lines: [], allowsBulk, resolve, reject };
+      if (this.requests.push(request) === 1) this.restartTimer();
+      if (this.isConnected && !this.isWriting) this.writeNext();
+    });
+  }
+
+  close(): void {
+    this.fail('the link was closed');
+  }
+
+  private writeNext(): void {
+    const piece = this.unsent.shift();
+    this.isWriting = piece !== undefined;
+    if (piece === undefined) return;
+    const onWritten = (error?: Error | null): void => {
+      if (error) return this.fail(error.message);
+      this.restartTimer();
+      // The system may take all writes at once, and the event loop would not run between them.
+      if (this.unsent.length > 0) this.host.soon(() => this.writeNext());
+      else this.isWriting = false;
+    };
+    this.socket!.write(piece, this.host.guard(onWritten, undefined));
+  }
+
+  private onData(bytes: Buffer): void {
+    this.decoder.push(bytes);
+    try {
+      for (let reply = this.decoder.next(); reply !== null; reply = this.decoder.next()) this.take(reply);
+    } catch (error) {
+      return this.fail(`the target has sent an unexpected reply: ${(error as Error).message}`);
+    }
+    this.restartTimer();
+  }
+
+  private take(reply: Reply): void {
+    const request = this.requests.peekFront();
+    if (request === undefined) throw new Error('no command waits for it');
+    const line = lineOf(reply, request.allowsBulk);
+    if (request.lines.push(line) === request.count) this.requests.shift()!.resolve(request.lines);
+  }
+
+  private restartTimer(): void {
+    this.timer?.close();
+    this.timer = null;
+    if (this.requests.length === 0) return;
+    // If this thread was busy, the reply may be in the socket: it is read before `soon`.
+    const expire = (): void => this.host.soon(() => this.timer === timer && this.timeOut());
+    const timer: Timer = this.host.after(Math.min(this.timeoutMs, MAX_TIMER_MS), expire);
+    this.timer = timer;
+  }
+
+  private timeOut(): void {
+    const { onSilence } = this;
+    if (onSilence === null || this.error !== null) return this.fail('timeout', true);
+    this.onSilence = null;
+    onSilence();
+    this.restartTimer();
+  }
+
+  get phase(): RespLinkError['phase'] {
+    return !this.isConnected ? 'connecting' : this.isWriting ? 'writing' : 'reading';
+  }
+
+  private fail(message: string, isTimeout = false): void {
+    this.error ??= new RespLinkError(message, this.phase, isTimeout);
+    this.timer?.close();
+    this.socket?.destroy();
+    this.unsent.clear();
+    while (this.requests.length > 0) this.requests.shift()!.reject(this.error);
+  }
+}
+
+/** Returns a reply as `call` and `callForText` describe it. Throws if it has no such form. */
+function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
+  if (kind === 'array' && items.length === 1) return lineOf(items[0], allowsBulk);
+  const mark = MARKS[kind];
+  if (mark === undefined || (kind === 'string' && !allowsBulk)) throw new Error(`it is of the kind ${kind}`);
+  return mark + text;
+}
+
+/** Yields the bytes of the commands, in pieces of about WRITE_BYTES. */
+function* piecesOf(commands: readonly Words[]): Generator<Buffer> {
+  let text = '';
+  for (const words of commands) {
+    text += `*${words.length}\r\n`;
+    for (const word of words) {
+      const parts = Array.isArray(word) ? word : [typeof word === 'number' ? String(word) : word];
+      text += `$${parts.reduce((bytes, part) => bytes + part.length, 0)}\r\n`;
+      for (const part of parts) {
+        if (typeof part === 'string' || (part.length < SHORT_BYTES && text.length < WRITE_BYTES)) {
+          text += typeof part === 'string' ? part : part.toString('latin1');
+          continue;
+        }
+        if (text !== '') yield Buffer.from(text, 'latin1');
+        text = '';
+        for (let at = 0; at < part.length; at += WRITE_BYTES) yield part.subarray(at, at + WRITE_BYTES);
+      }
+      text += '\r\n';
+    }
+  }
+  yield Buffer.from(text, 'latin1');
+}

@@ -1,0 +1,28 @@
+/** The setting tls-auth-clients-user: a client's certificate names its user. */
+import type { TLSSocket } from 'node:tls';
+import { logIn } from '../../../engine/api/session/authentication.ts';
+import { recordRefusal } from '../../../engine/api/session/refusals.ts';
+import type { Session } from '../../../engine/api/session/session.ts';
+import { certificateError } from '../node-internals/tls-accepting.ts';
+
+const URI = 'URI:';
+
+/** Logs a new session in as the first enabled user that its certificate names. If there is none, it stays the default user's, and ACL LOG says so. */
+export function logInByCertificate(session: Session, socket: TLSSocket): void {
+  const { settings, users } = session.server;
+  const field = settings.text('tls-auth-clients-user');
+  // The handshake may have passed without a valid certificate (tls-auth-clients).
+  if (field === 'off' || certificateError(socket)) return;
+  const { subject, subjectaltname } = socket.getPeerCertificate();
+  const texts = field === 'CN' ? [subject?.CN ?? []].flat().slice(0, 1) : urisOf(subjectaltname ?? '');
+  const names = texts.map((text) => Buffer.from(text).toString('latin1'));
+  const user = names.map((name) => users.find(name)).find((one) => one?.isOn);
+  if (user) logIn(session, (session.certifiedUser = user));
+  else if (names.length > 0) recordRefusal(session, 'tls-cert', '', false, names[0]);
+}
+
+/** Returns the URIs in a list of alternative names. Node.js writes a name with special characters as JSON, and escapes its commas. */
+function urisOf(alternativeNames: string): string[] {
+  const uris = alternativeNames.split(', ').flatMap((name) => (name.startsWith(URI) ? name.slice(URI.length) : []));
+  return uris.map((uri) => (uri.startsWith('"') ? (JSON.parse(uri) as string) : uri));
+}

@@ -1,0 +1,197 @@
+/**
+ * Reads what the settings `tls-*` name: certificates, keys, versions, ciphers. Checks and texts are those of Redis.
+ *
+ * The result is plain data, so that the thread that has read the files can hand it to all others (tls-store.ts).
+ */
+import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { SecureVersion } from 'node:tls';
+import { authSettings } from '../../../config/listeners.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { SettingName } from '../../../config/settings-table.ts';
+import { tlsLibrary } from './tls-library.ts';
+
+/** The options of `tls.createSecureContext` that are plain values. */
+export interface TlsMaterial {
+  cert?: string;
+  key?: string;
+  passphrase?: string;
+  ca: string[];
+  ciphers?: string;
+  dhparam: string;
+  minVersion?: SecureVersion;
+  maxVersion?: SecureVersion;
+  secureOptions?: number;
+  honorCipherOrder?: boolean;
+  sessionTimeout?: number;
+}
+
+/** Thrown if the settings cannot be applied. The message is a line for the log. */
+export class TlsSettingsError extends Error {}
+
+/** The settings that `readTlsMaterial` reads, without tls-auth-clients, which each new connection reads. */
+export const TLS_MATERIAL = [
+  ...(['tls-cert-file', 'tls-key-file', 'tls-key-file-pass', 'tls-client-cert-file', 'tls-client-key-file'] as const),
+  ...(['tls-client-key-file-pass', 'tls-dh-params-file', 'tls-ca-cert-file', 'tls-ca-cert-dir'] as const),
+  ...(['tls-protocols', 'tls-ciphers', 'tls-ciphersuites', 'tls-prefer-server-ciphers'] as const),
+  ...(['tls-session-caching', 'tls-session-cache-timeout'] as const),
+];
+
+/** The TLS versions in ascending order, each with the bit that switches it off. */
+const VERSIONS: readonly [SecureVersion, number][] = [
+  ['TLSv1', constants.SSL_OP_NO_TLSv1],
+  ['TLSv1.1', constants.SSL_OP_NO_TLSv1_1],
+  ['TLSv1.2', constants.SSL_OP_NO_TLSv1_2],
+  ['TLSv1.3', constants.SSL_OP_NO_TLSv1_3],
+];
+const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
+const DEFAULT_CIPHERS = 'DEFAULT';
+const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
+
+/**
+ * Returns the settings that may ask for certificates. If only a feature's port has TLS, tls-auth-clients needs no
+ * authority.
+ */
+function clientAuthSettings(settings: SettingsStore): SettingName[] {
+  const ofPorts = authSettings(settings);
+  return ofPorts.length === 0 || settings.flag('tls-cluster') ? ['tls-auth-clients', ...ofPorts] : ofPorts;
+}
+
+/** Reads and checks the material for connections that this server accepts. Throws TlsSettingsError. */
+export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
+  for (const name of ['tls-cert-file', 'tls-key-file'] as const)
+    if (settings.text(name) === '') throw new TlsSettingsError(`No ${name} configured!`);
+  const ca = readAuthorities(settings);
+  const asking = clientAuthSettings(settings).find((name) => settings.text(name) !== 'no');
+  if (ca === null && asking !== undefined)
+    throw new TlsSettingsError(
+      `Either tls-ca-cert-file or tls-ca-cert-dir must be specified when ${asking} is enabled!`,
+    );
+  // Without a list, Node.js would trust all public authorities.
+  const shared: TlsMaterial = { ca: ca ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
+  const server = withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
+  if (settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '')
+    withKeyPair(settings, shared, 'tls-client-cert-file', 'tls-client-key-file', 'tls-client-key-file-pass');
+  const caches = settings.flag('tls-session-caching');
+  return {
+    ...withDhParams(settings, withCiphers(settings, server)),
+    secureOptions:
+      (server.secureOptions ?? 0) | constants.SSL_OP_NO_RENEGOTIATION | (caches ? 0 : constants.SSL_OP_NO_TICKET),
+    honorCipherOrder: settings.flag('tls-prefer-server-ciphers'),
+    sessionTimeout: settings.number('tls-session-cache-timeout'),
+  };
+}
+
+/** Reads and checks the material for connections that this server opens. Throws TlsSettingsError. */
+export function readClientMaterial(settings: SettingsStore): TlsMaterial {
+  const shared = { ca: readAuthorities(settings) ?? [], dhparam: 'auto', ...versions(settings.text('tls-protocols')) };
+  const hasOwn = settings.text('tls-client-cert-file') !== '' && settings.text('tls-client-key-file') !== '';
+  // A master need not ask its replicas for a certificate.
+  if (!hasOwn && settings.text('tls-cert-file') === '') return withCiphers(settings, shared);
+  const pair = hasOwn
+    ? withKeyPair(settings, shared, 'tls-client-cert-file', 'tls-client-key-file', 'tls-client-key-file-pass')
+    : withKeyPair(settings, shared, 'tls-cert-file', 'tls-key-file', 'tls-key-file-pass');
+  return withCiphers(settings, pair);
+}
+
+/** Returns the material if the TLS library accepts it. Otherwise throws an error that begins with `title`. */
+function accepted(material: TlsMaterial, title: string): TlsMaterial {
+  try {
+    tlsLibrary().createSecureContext(material);
+    return material;
+  } catch (error) {
+    throw new TlsSettingsError(`${title}: ${(error as Error).message}`);
+  }
+}
+
+/** Returns true if the operator has chosen whom to trust. A directory counts even while it is empty, so that nobody is trusted then. */
+export function namesAuthorities(settings: SettingsStore): boolean {
+  return settings.text('tls-ca-cert-file') !== '' || settings.text('tls-ca-cert-dir') !== '';
+}
+
+/** Returns the certificates of the authorities, or null if the settings name none. */
+function readAuthorities(settings: SettingsStore): string[] | null {
+  if (!namesAuthorities(settings)) return null;
+  const file = settings.path('tls-ca-cert-file');
+  const directory = settings.path('tls-ca-cert-dir');
+  try {
+    const paths = file === '' ? [] : [file];
+    // The TLS library finds a certificate by the hash of its subject, which is its name here.
+    if (directory !== '')
+      paths.push(
+        ...readdirSync(directory).flatMap((name) => (/^[0-9a-f]{8}\.\d+$/.test(name) ? join(directory, name) : [])),
+      );
+    return paths.map((path) => {
+      const text = readFileSync(path, 'latin1');
+      new X509Certificate(text);
+      return text;
+    });
+  } catch (error) {
+    throw new TlsSettingsError(`Failed to configure CA certificate(s) file/directory: ${(error as Error).message}`);
+  }
+}
+
+/** Returns the text of the file that a setting names. */
+function readNamed(settings: SettingsStore, name: SettingName, title: string): string {
+  const path = settings.path(name);
+  try {
+    return readFileSync(path, 'latin1');
+  } catch (error) {
+    throw new TlsSettingsError(`${title} ${path}: ${(error as Error).message}`);
+  }
+}
+
+function withKeyPair(
+  settings: SettingsStore,
+  shared: TlsMaterial,
+  certName: SettingName,
+  keyName: SettingName,
+  passName: SettingName,
+): TlsMaterial {
+  const certTitle = 'Failed to load certificate:';
+  const cert = readNamed(settings, certName, certTitle);
+  // The TLS library takes an empty text for none. A file is empty for a moment while it is renewed.
+  if (cert === '') throw new TlsSettingsError(`${certTitle} ${settings.path(certName)}: the file is empty`);
+  const withCert = accepted({ ...shared, cert }, `${certTitle} ${settings.path(certName)}`);
+  const keyTitle = 'Failed to load private key:';
+  const key = readNamed(settings, keyName, keyTitle);
+  if (key === '') throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: the file is empty`);
+  const passphrase = settings.text(passName);
+  const both = accepted({ ...withCert, key, passphrase }, `${keyTitle} ${settings.path(keyName)}`);
+  // The TLS library takes keys of different kinds side by side, and then finds none for the certificate.
+  if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
+    throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: it does not belong to the certificate`);
+  return both;
+}
+
+function versions(text: string): Pick<TlsMaterial, 'minVersion' | 'maxVersion' | 'secureOptions'> {
+  const names = (text || DEFAULT_VERSIONS).toLowerCase().split(' ');
+  const known = VERSIONS.map(([name]) => name.toLowerCase());
+  if (!names.every((name) => known.includes(name)))
+    throw new TlsSettingsError(
+      "Invalid tls-protocols specified. Use a combination of 'TLSv1', 'TLSv1.1', 'TLSv1.2' and 'TLSv1.3'.",
+    );
+  const allowed = VERSIONS.filter((_, i) => names.includes(known[i]));
+  const off = VERSIONS.filter((_, i) => !names.includes(known[i])).reduce((bits, [, bit]) => bits | bit, 0);
+  return { minVersion: allowed[0][0], maxVersion: allowed.at(-1)![0], secureOptions: off };
+}
+
+function withCiphers(settings: SettingsStore, material: TlsMaterial): TlsMaterial {
+  const ciphers = settings.text('tls-ciphers') || DEFAULT_CIPHERS;
+  const suites = settings.text('tls-ciphersuites') || DEFAULT_SUITES;
+  const withOld = accepted({ ...material, ciphers: `${DEFAULT_SUITES}:${ciphers}` }, 'Failed to configure ciphers');
+  // Node.js takes both lists as one, and tells them apart by this beginning.
+  if (!suites.split(':').every((suite) => suite.startsWith('TLS_')))
+    throw new TlsSettingsError(`Failed to configure ciphersuites: ${suites}`);
+  return accepted({ ...withOld, ciphers: `${suites}:${ciphers}` }, 'Failed to configure ciphersuites');
+}
+
+function withDhParams(settings: SettingsStore, material: TlsMaterial): TlsMaterial {
+  if (settings.text('tls-dh-params-file') === '') return material;
+  const dhparam = readNamed(settings, 'tls-dh-params-file', 'Failed to load');
+  const title = `${settings.path('tls-dh-params-file')}: failed to read DH params.`;
+  // Node.js ignores a file without DH parameters.
+  if (!/^-----BEGIN (X9\.42 )?DH PARAMETERS-----/m.test(dhparam)) throw new TlsSettingsError(title);
+  return accepted({ ...material, dhparam }, title);
+}

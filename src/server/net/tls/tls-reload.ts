@@ -1,0 +1,93 @@
+/** The setting tls-auto-reload-interval: new connections get renewed certificates without a CONFIG SET. */
+import { X509Certificate } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { servesTls } from '../../../config/listeners.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { settingByName } from '../../../config/settings-table.ts';
+import type { Log } from '../../../engine/stats/log.ts';
+import type { Clock } from '../../../env/clock.ts';
+import { readTlsMaterial, TLS_MATERIAL, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
+import type { TlsStore } from './tls-store.ts';
+
+export interface TlsReloadDeps {
+  settings: SettingsStore;
+  store: TlsStore;
+  log: Pick<Log, 'line'>;
+  clock: Pick<Clock, 'wallMs'>;
+}
+
+/** Watches the files that the settings `tls-*` name. Files that cannot be used, such as a new certificate with the old key, change nothing. */
+export class TlsReload {
+  private readonly deps: TlsReloadDeps;
+  private checkedMs = Number.NEGATIVE_INFINITY;
+  /** The state of the files when they were last used. Checking them is costly, so it is done only after a change. */
+  private usedStamp = '';
+  private lastError = '';
+
+  constructor(deps: TlsReloadDeps) {
+    this.deps = deps;
+  }
+
+  /** Looks at the files if the interval has passed. `nowMs` is the monotonic time. */
+  tick(nowMs: number): void {
+    const { settings, log } = this.deps;
+    const intervalMs = settings.number('tls-auto-reload-interval') * 1000;
+    if (intervalMs === 0 || !servesTls(settings) || nowMs - this.checkedMs < intervalMs) return;
+    this.checkedMs = nowMs;
+    const stamp = filesStamp(settings);
+    if (stamp === this.usedStamp) return;
+    try {
+      this.reload();
+      this.usedStamp = stamp;
+      this.lastError = '';
+    } catch (error) {
+      if (!(error instanceof TlsSettingsError)) throw error;
+      if (error.message !== this.lastError) log.line('warning', `TLS keeps its old certificates: ${error.message}`);
+      this.lastError = error.message;
+    }
+  }
+
+  /** Throws TlsSettingsError. */
+  private reload(): void {
+    const { settings, store, log, clock } = this.deps;
+    let epoch: number;
+    // A CONFIG SET on another thread may have stored newer material in the meantime, which must not be lost.
+    do {
+      epoch = settings.epoch;
+      const material = readTlsMaterial(settings);
+      const { ticketKeys: _, ...inUse } = store.read();
+      if (JSON.stringify(material) === JSON.stringify(inUse)) continue;
+      checkDates(material, clock.wallMs());
+      store.put(material);
+      log.line('notice', 'TLS certificates have been reloaded');
+    } while (epoch !== settings.epoch);
+    // The links between nodes read their certificates after each change of the settings.
+    settings.touch();
+  }
+}
+
+function checkDates({ cert }: TlsMaterial, nowMs: number): void {
+  const { validFrom, validTo } = new X509Certificate(cert!);
+  if (nowMs < Date.parse(validFrom) || nowMs > Date.parse(validTo))
+    throw new TlsSettingsError(`The new certificate is valid from ${validFrom} to ${validTo}`);
+}
+
+/** Returns a text that changes whenever one of the files does, also behind a symbolic link. */
+function filesStamp(settings: SettingsStore): string {
+  const paths = TLS_MATERIAL.filter((name) => settingByName(name)?.namesFile).map((name) => settings.path(name));
+  return paths.map((path) => (path === '' ? '' : stampOf(path, true))).join();
+}
+
+function stampOf(path: string, entersDirectory: boolean): string {
+  try {
+    const stats = statSync(path);
+    if (!entersDirectory || !stats.isDirectory()) return `${stats.ino} ${stats.size} ${stats.ctimeMs}`;
+    return readdirSync(path)
+      .map((name) => `${name} ${stampOf(join(path, name), false)}`)
+      .join();
+  } catch (error) {
+    // Reading the file reports the error.
+    return (error as Error).message;
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * What all threads use for TLS, in shared memory: the thread that configures TLS has read the files, and the others take the same bytes.
+ * The keys of session tickets are among them, so a client can resume its session on any worker. Each change has new keys, because a
+ * session also stands for the certificate of its client, which the new settings may refuse.
+ */
+
+import { randomBytes } from 'node:crypto';
+import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
+import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
+import type { SettingsStore } from '../../../config/settings-store.ts';
+import { readTlsMaterial, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
+
+/** The list of all public authorities has 250 KB. */
+const BYTES = 4 << 20;
+const TICKET_KEY_BYTES = 48;
+
+export interface SharedTls extends TlsMaterial {
+  /** The keys of session tickets, in base64. */
+  ticketKeys: string;
+}
+
+/** A thread's view of the current TLS material in shared memory. */
+export class TlsStore {
+  private readonly shared: SharedJson<SharedTls>;
+
+  static create(): SharedArrayBuffer {
+    return sparseBytes(BYTES);
+  }
+
+  constructor(memory: SharedArrayBuffer) {
+    this.shared = new SharedJson(memory);
+  }
+
+  /** A number that changes with each configuration, or 0 if TLS is not configured. */
+  get version(): number {
+    return this.shared.version;
+  }
+
+  /** Stores the material that new connections use from now on, with new ticket keys. */
+  put(material: TlsMaterial): void {
+    const shared: SharedTls = { ...material, ticketKeys: randomBytes(TICKET_KEY_BYTES).toString('base64') };
+    if (!this.shared.write(shared))
+      throw new TlsSettingsError('The certificates of the authorities are too long together');
+  }
+
+  read(): SharedTls {
+    return this.shared.read()!;
+  }
+}
+
+/** What CONFIG SET answers when the settings `tls-*` cannot be applied. The log says why. */
+export const TLS_REFUSED = 'Unable to update TLS configuration. Check server logs.';
+
+/** Applies the settings `tls-*` to new connections. Returns null, or a line for the log, in which case nothing has changed. */
+export function updateTls(settings: SettingsStore, store: TlsStore): string | null {
+  try {
+    store.put(readTlsMaterial(settings));
+    return null;
+  } catch (error) {
+    if (error instanceof TlsSettingsError) return error.message;
+    throw error;
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Serves the plain sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all replies, with few
+ * system calls. TLS stays with Node.js.
+ *
+ * The thread has two things to wait in, the ring and the event loop of Node.js. Each watches the other:
+ *
+ *   few requests    it sleeps in the event loop; the ring signals an eventfd there ──► visit: one turn
+ *   many requests   it *stays*: it waits in the ring, which also watches the event loop's descriptor ──► visit: turn after turn
+ *
+ * A visit ends when the event loop has work, and at the latest after a millisecond, for timers and promises.
+ *
+ * Invariant: outside a visit, either the next one is scheduled, or the ring has no work and will signal when it has.
+ */
+import net, { type Socket } from 'node:net';
+import type { Host } from '../../../env/host.ts';
+import { IoUring, NoUringError } from '../../../env/io-uring.ts';
+import { socketFd } from '../node-internals/handles.ts';
+import { type ByteSink, isEncrypted, ReadBuffer, watchForClose } from '../socket-adoption.ts';
+import { type ClientSocket, NO_TURN_LISTENER, type Transport, TurnTasks } from '../transport.ts';
+import { OPERATION, UringQueue } from './uring-queue.ts';
+import { UringSocket } from './uring-socket.ts';
+
+/** The thread stays while requests come within this time of each other. */
+const STAY_MS = 1;
+
+/** One worker's Transport, with a ring of its own. The constructor throws NoUringError if io_uring cannot be used. */
+export class UringTransport implements Transport {
+  readonly name = 'uring';
+  waitedMs = 0;
+  waits = 0;
+  listener = NO_TURN_LISTENER;
+  private readonly host: Host;
+  private readonly ofNode: Transport;
+  private readonly ring = new IoUring();
+  private readonly queue: UringQueue;
+  private readonly signal: Socket;
+  private readonly eventLoopFd: number;
+  private readonly tasks = new TurnTasks();
+  /** True during a visit, and while one is scheduled. */
+  private isAwake = false;
+  private isVisiting = false;
+  private stays = false;
+  private mustYield = false;
+  private hasTimer = false;
+  private watchesEventLoop = false;
+  /** True if there has been input since the timer was started. */
+  private hadInput = false;
+  private sleepsSinceMs = Number.NEGATIVE_INFINITY;
+
+  /** `ofNode` gets the sockets with TLS. Throws NoUringError. */
+  constructor(host: Host, ofNode: Transport) {
+    this.host = host;
+    this.ofNode = ofNode;
+    this.eventLoopFd = this.ring.system.eventLoopFd();
+    this.queue = new UringQueue(this.ring, ReadBuffer.get(), {
+      onWork: () => this.scheduleVisit(),
+      yieldToLoop: () => this.yieldToLoop(),
+      onLaterInput: () => this.listener.endTurn(),
+      onOwnCompletion: (operation) => this.onOwnCompletion(operation),
+    });
+    this.signal = this.listenForSignals();
+  }
+
+  /** Node.js watches no eventfd. So it gets a pipe, whose descriptor is then made to stand for one. */
+  private listenForSignals(): Socket {
+    const { ring } = this;
+    const fd = ring.system.openPipe();
+    const onread = { buffer: Buffer.alloc(8), callback: this.host.guard(() => this.onSignal(), true) };
+    const socket = fd < 0 ? null : new net.Socket({ fd, readable: true, writable: false, onread });
+    if (socket === null || !ring.system.replaceByEventFd(fd)) {
+      socket?.destroy();
+      ring.close();
+      throw new NoUringError('there are too many open files');
+    }
+    try {
+      ring.signalTo(fd);
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+    return socket.resume();
+  }
+
+  adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
+    if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed)) return this.ofNode.adopt(socket, makeSink);
+    const adopted = new UringSocket(socket, this.queue);
+    watchForClose(this.host, socket, (adopted.sink = makeSink(adopted)));
+    adopted.resume();
+  }
+
+  afterTurn(run: () => void): void {
+    this.tasks.add(run);
+    if (!this.isVisiting) this.mustYield = true;
+    this.scheduleVisit();
+  }
+
+  flush(): void {
+    this.queue.submit();
+  }
+
+  yieldToLoop(): void {
+    this.mustYield = true;
+  }
+
+  close(): void {
+    this.signal.destroy();
+    this.ring.close();
+  }
+
+  // ---- visits
+
+  private scheduleVisit(): void {
+    if (this.isAwake) return;
+    this.isAwake = true;
+    this.host.soon(this.visit);
+  }
+
+  private onSignal(): boolean {
+    if (this.isAwake) return true;
+    this.isAwake = true;
+    this.stays = this.host.clock.uptimeMs() - this.sleepsSinceMs < STAY_MS;
+    this.visit();
+    return true;
+  }
+
+  private onOwnCompletion(operation: number): void {
+    this.mustYield = true;
+    if (operation === OPERATION.eventLoop) this.watchesEventLoop = false;
+    else {
+      this.hasTimer = false;
+      this.stays = this.hadInput;
+    }
+  }
+
+  private readonly visit = (): void => {
+    this.isVisiting = true;
+    this.ring.signals = false;
+    do this.turn();
+    while (this.stays && !this.mustYield);
+    if (!this.stays && this.watchesEventLoop) this.queue.cancel(0, OPERATION.eventLoop);
+    this.queue.submit();
+    this.isVisiting = this.isAwake = this.mustYield = false;
+    if (this.stays) return this.scheduleVisit();
+    this.ring.signals = true;
+    this.sleepsSinceMs = this.host.clock.uptimeMs();
+    if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.isEmpty) return;
+    // Input that comes this fast is worth waiting for.
+    this.stays = this.queue.hasArrivals;
+    this.scheduleVisit();
+  };
+
+  private turn(): void {
+    const { queue } = this;
+    if (this.stays && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
+    // The reply to a lone client leaves with the call that waits for its next request. Several sends would count as time spent waiting.
+    if (queue.sends > 1 || !this.mayWait || this.ring.hasCompletions) queue.submit();
+    if (this.mayWait) this.waitForInput();
+    if (queue.hasArrivals) {
+      this.hadInput = true;
+      queue.announce();
+      this.listener.beginTurn();
+      queue.deliver();
+      this.listener.endTurn();
+    }
+    this.tasks.run();
+  }
+
+  private get mayWait(): boolean {
+    return this.stays && !this.queue.hasArrivals && !this.mustYield && this.tasks.isEmpty;
+  }
+
+  /** Starts the two operations that end a visit. */
+  private watchOthers(): void {
+    if (!this.hasTimer) {
+      this.hasTimer = true;
+      this.hadInput = false;
+      this.queue.awaitTime(STAY_MS * 1000);
+    }
+    if (!this.watchesEventLoop) {
+      this.watchesEventLoop = true;
+      this.queue.awaitEventLoop(this.eventLoopFd);
+    }
+  }
+
+  private waitForInput(): void {
+    const { uptimeMs } = this.host.clock;
+    const beganMs = uptimeMs();
+    this.queue.submit(true);
+    this.waitedMs += uptimeMs() - beganMs;
+    this.waits++;
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Runs the records of Skein's own journals. They are effects of commands that succeeded, so one that fails means a bug, and later records
+ * would change something else. A start is refused then. (Records of a Redis server may fail, see redis-records.ts.)
+ */
+import { dirname } from 'node:path';
+import { DONE } from '../../../engine/api/session/verdict.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import {
+  describeFailedRecord,
+  HalfAppliedError,
+  NO_SUCH_DATABASE,
+  takeReplyError,
+} from '../../../engine/dispatch/record-errors.ts';
+import type { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { BadRecordError } from '../../../storage/files/damage.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { PROCESS_BITS } from '../../../storage/shard/shared-memory.ts';
+
+/** Applies the journal records of one shard, and throws BadRecordError for one that fails. */
+export class JournalRecords {
+  private readonly executor: Executor;
+  private readonly applier: RecordApplier;
+  private readonly access: ShardAccess;
+  private readonly shard: number;
+  private readonly reply = new ReplyWriter();
+
+  /** `executor` must not journal, and its clock must be at 0. */
+  constructor(executor: Executor, access: ShardAccess, shard: number) {
+    this.executor = executor;
+    this.applier = new RecordApplier(executor, FROM_FILE);
+    this.access = access;
+    this.shard = shard;
+  }
+
+  /**
+   * Runs the record that begins at `offset` of the file `path`. Returns false if the latch is busy or the server's state has changed; then it
+   * must be called again. Throws BadRecordError if the record fails. It has changed nothing, unless the `cause` is a HalfAppliedError.
+   */
+  apply(db: number, args: Args, path: string, offset: number): boolean {
+    const { executor, applier, reply } = this;
+    const command = executor.commands.lookupOwn(args);
+    let error = applier.route(command, args, db, this.shard);
+    let cause: HalfAppliedError | undefined;
+    try {
+      executor.gateBits = this.access.stateBits() & PROCESS_BITS;
+      if (error === null && applier.apply(command!, args, db, reply) !== DONE) return false;
+      error ??= takeReplyError(reply);
+    } catch (thrown) {
+      if (!(thrown instanceof HalfAppliedError)) throw thrown;
+      cause = thrown;
+      error = thrown.message;
+    }
+    if (error === null) return true;
+    const message = describeFailedRecord(executor, command, args, db, error);
+    throw Object.assign(new BadRecordError(path, offset, message, advice(path, error)), { cause });
+  }
+}
+
+function advice(path: string, error: string): string {
+  if (error.startsWith('OOM ')) return 'The data needs more memory than this machine has.';
+  const directory = dirname(dirname(path));
+  const fix =
+    `skein check --replay ${directory} lists all such records. With --fix it skips them and keeps the old files ` +
+    '(docs/guide/server.md, "A record that cannot be applied").';
+  return error.includes(NO_SUCH_DATABASE)
+    ? `Raise the setting databases if it has been lowered. Otherwise: ${fix}`
+    : fix;
+}

@@ -1,0 +1,144 @@
+/** The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts). */
+
+import { statSync } from 'node:fs';
+import type { Log } from '../../../engine/stats/log.ts';
+import { systemClock } from '../../../env/clock.ts';
+import { checkShares, UNSUMMED } from '../../../storage/files/rdb/rdb-input.ts';
+import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
+import type { FileScanRequest } from '../../../storage/files/recovery.ts';
+import type { ScanResult } from '../../../storage/files/scan.ts';
+import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
+import type { Supervisor } from '../../threads/supervisor.ts';
+import type { RecordsRequest, ReplayRequest } from '../../threads/thread-messages.ts';
+import { loaderOf, loadingWorkers } from './load-shares.ts';
+
+export interface Loaders {
+  supervisor: Supervisor;
+  access: ShardAccess;
+  log: Log;
+}
+
+/** Checks the journal files of all shards, each by one worker. */
+export function scanShards(
+  orders: readonly FileScanRequest[],
+  supervisor: Supervisor,
+  access: ShardAccess,
+): Promise<ScanResult[]> {
+  return Promise.all(
+    orders.map(async (order) => {
+      const worker = loaderOf(order.shard, loadingWorkers(access));
+      const done = supervisor.next(worker, 'scanned', (message) => message.result.shard === order.shard);
+      supervisor.send(worker, { kind: 'scan', order });
+      return (await done).result;
+    }),
+  );
+}
+
+/** Replays the journal files of shards, each by one worker. */
+export async function replayShards(shards: readonly ReplayRequest[], loaders: Loaders): Promise<void> {
+  const { supervisor, access, log } = loaders;
+  const begunMs = systemClock.uptimeMs();
+  let commands = 0;
+  for (const { shard, files } of shards)
+    beginShardLoad(access.headers[shard], systemClock.monotonicMs(), bytesToReplay(files));
+  await Promise.all(
+    shards.map(async ({ shard, files }) => {
+      const worker = loaderOf(shard, loadingWorkers(access));
+      const done = supervisor.next(worker, 'replayed', (message) => message.shard === shard);
+      supervisor.send(worker, { kind: 'replay', shard, files });
+      const replayed = (await done).commands;
+      commands += replayed;
+    }),
+  );
+  log.line('notice', `DB loaded from append only file: ${commands} records in ${secondsSince(begunMs)} seconds`);
+}
+
+function bytesToReplay(files: ReplayRequest['files']): number {
+  return files.reduce((sum, { path, end }) => sum + Math.min(end, statSync(path).size), 0);
+}
+
+/** Which keys and checksums of an RDB file are accepted. */
+export interface RdbRules {
+  /** If true, keys whose expiry time has passed are loaded, because records that follow may extend it. */
+  keepsExpired: boolean;
+  /** The setting rdbchecksum. If true, a file with a wrong checksum is refused. */
+  checksSums: boolean;
+  /** The shards to load. Keys of other shards are skipped. */
+  shards?: ShardRange;
+}
+
+/** Loads an RDB file: all workers read it, and each takes the keys of its shards. Returns the sums of their counts. */
+export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loaders): Promise<RdbLoaded> {
+  const { supervisor, access, log } = loaders;
+  const { keepsExpired, checksSums, shards = { first: 0, end: access.spaces.length } } = rules;
+  const begunMs = systemClock.uptimeMs();
+  const { size } = statSync(path);
+  const count = loadingWorkers(access);
+  for (let worker = 0; worker < count; worker++)
+    beginShardLoad(access.headers[worker], systemClock.monotonicMs(), size);
+  const parts = await Promise.all(
+    Array.from({ length: count }, async (_, worker) => {
+      const done = supervisor.next(worker, 'rdb-loaded');
+      const share = { part: worker, of: count };
+      const sumShare = checksSums ? share : UNSUMMED;
+      supervisor.send(worker, { kind: 'load-rdb', path, keepsExpired, share, sumShare, shards });
+      return (await done).loaded;
+    }),
+  );
+  const total = sumOfLoads(path, parts, log);
+  log.line('notice', `DB loaded from disk: ${total.keys} keys in ${secondsSince(begunMs)} seconds`);
+  return total;
+}
+
+/** Adds up what the workers have loaded, and logs what they left out. Throws DamageError if the checksum is wrong. */
+export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log): RdbLoaded {
+  const [{ endOffset }] = parts;
+  checkShares(
+    path,
+    endOffset,
+    parts.map((part) => part.shareSum),
+  );
+  const total = { ...parts[0], keys: 0, expired: 0, empty: 0 };
+  for (const { keys, expired, empty, emptyKeys } of parts) {
+    total.keys += keys;
+    total.expired += expired;
+    total.empty += empty;
+    for (const key of emptyKeys) log.line('notice', `${path}: skipping empty key: ${log.userData(key)}`);
+  }
+  if (total.modules.length > 0)
+    log.line(
+      'warning',
+      `${path}: data that these modules stored beside the keys was left out: ${total.modules.join(', ')}`,
+    );
+  if (total.skipped > 0) log.line('warning', `${path}: keys of unknown types that were left out: ${total.skipped}`);
+  if (total.empty > 0) log.line('warning', `${path}: empty keys skipped: ${total.empty}`);
+  return total;
+}
+
+/** Loads records of a Redis server for all shards, by worker 0. */
+export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders): Promise<void> {
+  const { supervisor, access, log } = loaders;
+  const { path, from } = request;
+  const begunMs = systemClock.uptimeMs();
+  beginShardLoad(access.headers[0], systemClock.monotonicMs(), statSync(path).size - from);
+  const done = supervisor.next(0, 'records-loaded');
+  supervisor.send(0, { kind: 'load-records', ...request });
+  const { records, size, loadedTo, leftOut, failed } = (await done).loaded;
+  log.line(
+    'notice',
+    `DB loaded from append only file: ${records} records in ${secondsSince(begunMs)} seconds (${path})`,
+  );
+  if (loadedTo < size)
+    log.line(
+      'warning',
+      `${path}: ${size - loadedTo} bytes from byte ${loadedTo} on are a torn write and were left out`,
+    );
+  if (failed > 0) log.line('warning', `${path}: records that failed, as they would in Redis: ${failed}`);
+  if (leftOut.length > 0) log.line('warning', `${path}: records of ${leftOut.join(', ')} were left out`);
+}
+
+function secondsSince(begunMs: number): string {
+  return ((systemClock.uptimeMs() - begunMs) / 1000).toFixed(3);
+}

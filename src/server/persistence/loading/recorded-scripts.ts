@@ -1,0 +1,139 @@
+/**
+ * Runs scripts from the append-only file of a Redis server. Before version 7 servers could write `EVAL` itself instead of the script's
+ * effects, and `SCRIPT LOAD` for a later `EVALSHA`. Such a script runs again under all latches.
+ *
+ * It must have the same effects as on the old server. So replies without an order are sorted and random numbers start from the same
+ * seed, as those servers did it. Time stands still, except for commands with a relative time to live.
+ */
+
+import type { Command } from '../../../engine/api/command.ts';
+import { type ServerContext, Session } from '../../../engine/api/session/session.ts';
+import { DONE } from '../../../engine/api/session/verdict.ts';
+import { AtomicBatch } from '../../../engine/dispatch/atomic/atomic-batch.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import type { GateFacts } from '../../../engine/dispatch/gate.ts';
+import { Scripts } from '../../../engine/dispatch/atomic/scripts.ts';
+import { CompiledEngine, type EngineDeps } from '../../../engine/scripting/compiled-engine.ts';
+import type { KnownCommand, ScriptHost } from '../../../engine/scripting/engine.ts';
+import { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { countsFromNow } from './redis-records.ts';
+
+/** Commands whose replies have no order; old servers sorted them for scripts. */
+const SORTED: ReadonlySet<string> = new Set(['sinter', 'sunion', 'sdiff', 'smembers', 'hkeys', 'hvals', 'keys']);
+
+const STAR = 42;
+
+/** Facts with which the gate lets every write pass, for use while data is loaded. */
+const OPEN_GATE: GateFacts = {
+  stateBits: () => 0,
+  overMemory: () => false,
+  refuseGrowth: () => null,
+  diskErrorText: () => '',
+  stopsWritesAfterFailedSave: () => false,
+};
+
+export interface RecordedScriptsDeps {
+  server: ServerContext;
+  /** An executor that does not journal, and whose clock is at 0. */
+  executor: Executor;
+  engineParts: Omit<EngineDeps, 'host'>;
+  timing: ConstructorParameters<typeof Scripts>[0]['timing'];
+  /** Returns the Unix time in ms. */
+  nowMs: () => number;
+}
+
+/** Runs the script records of a Redis append-only file during a load, with a script engine and a session of its own. */
+export class RecordedScripts implements ScriptHost {
+  private readonly executor: Executor;
+  private readonly atomicBatch: AtomicBatch;
+  private readonly scripts: Scripts;
+  private readonly session: Session;
+  private readonly nowMs: () => number;
+
+  constructor({ server, executor, engineParts, timing, nowMs }: RecordedScriptsDeps) {
+    const runtime = new ScriptRuntime(
+      server.scripting.store,
+      () => new CompiledEngine({ ...engineParts, hasFixedRandom: true, host: this }),
+      (text) => server.control.logAt('warning', text),
+    );
+    const own = { ...server, scripting: runtime };
+    const counters = executor.ctx.counters;
+    const atomicBatch = (this.atomicBatch = new AtomicBatch(executor));
+    this.executor = executor;
+    this.scripts = new Scripts({ server: own, executor, atomicBatch, runtime, facts: OPEN_GATE, counters, timing });
+    this.session = new Session(own, 0);
+    this.session.user = server.users.server;
+    this.session.authenticated = true;
+    this.nowMs = nowMs;
+  }
+
+  /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; then it must be called again. */
+  run(command: Command, args: Args, db: number, reply: ReplyWriter): boolean {
+    const { atomicBatch, session, executor } = this;
+    atomicBatch.beginCollecting();
+    for (let shard = 0; shard < executor.latching.latches.length; shard++) atomicBatch.collectShard(shard);
+    if (atomicBatch.latchCollected(reply, true, false, false) !== DONE) return false;
+    session.db = db;
+    const mark = reply.mark();
+    this.scripts.runInside(session, command, args, reply);
+    atomicBatch.end(reply, command, mark);
+    return true;
+  }
+
+  /** Runs SCRIPT LOAD or SCRIPT FLUSH. */
+  runForSession(command: Command, args: Args, reply: ReplyWriter): void {
+    command.session!(this.session, args, reply);
+  }
+
+  // ---- ScriptHost
+
+  call(args: Args, reply: ReplyWriter): boolean {
+    const command = this.session.server.commands.lookup(args);
+    const name = command === null ? '' : command.fullName;
+    const start = reply.pos;
+    this.executor.ctx.nowMs = countsFromNow(name, args) ? this.nowMs() : 0;
+    if (!this.scripts.call(args, reply)) return false;
+    if (SORTED.has(name) && !reply.isCut) sortBulkStrings(reply, start);
+    return true;
+  }
+
+  /** Does nothing, because no replica gets what is loaded. */
+  setReplicated(): void {}
+
+  runsOn(): boolean {
+    return this.scripts.runsOn();
+  }
+
+  log(level: number, text: string): void {
+    this.scripts.log(level, text);
+  }
+
+  find(args: Args): KnownCommand | null {
+    return this.scripts.find(args);
+  }
+
+  allows(args: Args): boolean | null {
+    return this.scripts.allows(args);
+  }
+}
+
+/** Sorts the elements of an array of bulk strings, which is the last part of the reply and begins at `start`. */
+function sortBulkStrings(reply: ReplyWriter, start: number): void {
+  const { buf, pos } = reply;
+  const lineEnd = (at: number): number => buf.indexOf('\r\n', at, 'latin1') + 2;
+  const first = lineEnd(start);
+  const elements: Buffer[] = [];
+  for (let at = first; buf[start] === STAR && at < pos; ) {
+    const textAt = lineEnd(at);
+    const textEnd = textAt + Number(buf.toString('latin1', at + 1, textAt - 2));
+    elements.push(Buffer.from(buf.subarray(textAt, textEnd)));
+    at = textEnd + 2;
+  }
+  if (elements.length < 2) return;
+  elements.sort(Buffer.compare);
+  reply.rewind(start);
+  reply.array(elements.length);
+  for (const element of elements) reply.bulk(element, 0, element.length);
+}

@@ -1,0 +1,228 @@
+/**
+ * Loads records of a Redis server: any commands on any keys, in order. One thread runs them for all shards. No client is served
+ * meanwhile.
+ *
+ * Time stands still, as in Redis, because a later record may prolong the life of a key that has expired by now. Only records with a
+ * relative time to live (such as RESTORE from servers before Redis 7) run at the current time.
+ *
+ * A record that fails is logged and the load goes on, as in Redis. Sound files have such records, for example RENAME of a key that had just
+ * expired. Skein's own journals have none (worker-replay.ts).
+ */
+
+import type { Command, CommandTable } from '../../../engine/api/command.ts';
+import { DONE } from '../../../engine/api/session/verdict.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { REDACTED, withoutArguments } from '../../../engine/stats/user-data.ts';
+import { systemFiles } from '../../../env/files.ts';
+import type { Args } from '../../../resp/args.ts';
+import { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { UnknownDataError } from '../../../storage/files/damage.ts';
+import { FileTooLargeError } from '../../../storage/files/rdb/rdb-load.ts';
+import { tooFewDatabases } from '../../../storage/files/rdb/rdb-walk.ts';
+import { damagedRecords, surveyRecords } from '../../../storage/files/record-survey.ts';
+import { TruncatedError } from '../../../storage/files/recovery.ts';
+import { replaySteps } from '../../../storage/files/replay.ts';
+import { writesForeignValues } from '../../../storage/keyspace/rdb/rdb-foreign-values.ts';
+import { ADVICE_FOR_NEWER_FILES, ADVICE_TO_SKIP } from '../../../storage/keyspace/rdb/rdb-unknown.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { PROCESS_BITS, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import type { RecordsLoaded, RecordsRequest } from '../../threads/thread-messages.ts';
+import type { RecordedScripts } from './recorded-scripts.ts';
+import type { UnknownTypes } from './unknown-types.ts';
+
+const MINUS = 45;
+/** Records that change no data. */
+const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish', 'cluster|syncslots']);
+/** Records that later scripts need. */
+const SCRIPT_RECORDS: ReadonlySet<string> = new Set(['script|load', 'script|flush']);
+/** How many failed records are logged one by one. */
+const FAILURES_NAMED = 20;
+/** Errors that Redis does not have: Skein's own limits, and bugs. */
+const OWN_ERRORS = /^ERR internal error|\btoo long\b/;
+/** The server that wrote the record understood it, so these errors mean that it is newer than this one. */
+const ERRORS_OF_OLDER_SERVERS = /^ERR (syntax error|Bad data format|DUMP payload version)/;
+/** The server that wrote the record had other settings, with which it succeeded. */
+const ERRORS_OF_SETTINGS =
+  /DB index is out of range|not allowed in cluster mode|exceeds maximum allowed size|^ERR bit offset/;
+
+const ADVICE_FOR_SETTINGS = 'Use the settings databases, cluster-enabled and proto-max-bulk-len that the record needs.';
+const ADVICE_FOR_OWN_ERRORS =
+  'Redis can load this record, but Skein cannot. Remove the key on the Redis server, and rewrite the file there.';
+const ADVICE_FOR_PANIC = 'With the setting propagation-error-behavior ignore such records are logged and skipped.';
+const ADVICE_FOR_UNKNOWN_COMMANDS =
+  'It is a command of a module or of a newer server. Remove such keys on the server that wrote the file, and rewrite it there (BGREWRITEAOF).';
+
+export interface RecordLoadDeps {
+  commands: CommandTable;
+  access: ShardAccess;
+  /** An executor that does not journal, and whose clock is at 0. */
+  executor: Executor;
+  /** Creates the runner of scripts. Called at the first record that needs it. */
+  makeScripts: (executor: Executor) => RecordedScripts;
+  /** Returns the Unix time in ms. */
+  nowMs: () => number;
+  /** Called after each record. */
+  applied: () => void;
+  progress: (bytes: number) => void;
+  /** Logs a line. */
+  warn: (text: string) => void;
+  unknownTypes: UnknownTypes;
+}
+
+/** Checks the whole file, then runs its records. Throws DamageError, TruncatedError and system errors. */
+export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Generator<void, RecordsLoaded, void> {
+  const { path, from, mayBeTorn, loadTruncated, failureStops } = request;
+  const { records, size, wholeTo, damage } = yield* surveyRecords(systemFiles, path, from);
+  if (damage !== null) throw damage;
+  if (wholeTo < size && !(mayBeTorn && loadTruncated))
+    throw new TruncatedError(
+      `Unexpected end of file reading the append only file ${path}: ${size - wholeTo} bytes from byte ${wholeTo} on are a torn ` +
+        `write, and ${mayBeTorn ? 'aof-load-truncated is no' : 'it is not the last file'}. ` +
+        `To go on without them: skein check --fix ${path}`,
+    );
+  const load = new RecordLoad(path, failureStops, deps);
+  const handler = {
+    apply: (db: number, args: Args, offset: number): boolean => load.apply(db, args, offset),
+    bracket: (opens: boolean, offset: number): void => load.bracket(opens, offset),
+    progress: deps.progress,
+  };
+  yield* replaySteps(systemFiles, [{ path, from, end: wholeTo }], handler);
+  deps.executor.batch.clear();
+  return { records, size, loadedTo: wholeTo, leftOut: [...load.leftOut], failed: load.failed };
+}
+
+class RecordLoad {
+  /** The number of failed records. */
+  failed = 0;
+  /** Commands that were skipped because they do not concern data. */
+  readonly leftOut = new Set<string>();
+  private readonly path: string;
+  private readonly deps: RecordLoadDeps;
+  private readonly applier: RecordApplier;
+  private readonly failureStops: boolean;
+  private readonly reply = new ReplyWriter();
+  /** True between MULTI and EXEC. */
+  private isInside = false;
+  private scripts: RecordedScripts | null = null;
+
+  constructor(path: string, failureStops: boolean, deps: RecordLoadDeps) {
+    this.path = path;
+    this.failureStops = failureStops;
+    this.deps = deps;
+    this.applier = new RecordApplier(deps.executor, FROM_FILE);
+  }
+
+  /** Runs one record. Returns false if a latch is busy, in which case it must be called again. */
+  apply(db: number, args: Args, offset: number): boolean {
+    const { commands, executor, access } = this.deps;
+    const { reply } = this;
+    if (this.deps.unknownTypes.skipsRecord(commands.lookup(args) ?? commands.lookupOwn(args), args, db)) return true;
+    const command = loadableCommand(this.path, offset, args, commands);
+    const { databases } = access.spaces[0];
+    if (db >= databases) {
+      const { message, advice } = tooFewDatabases(db, databases);
+      throw new UnknownDataError(this.path, offset, message, advice);
+    }
+    executor.gateBits = access.stateBits() & PROCESS_BITS;
+    if (!this.run(command, args, db, offset)) return false;
+    if (reply.pos > 0 && reply.buf[0] === MINUS)
+      this.fail(offset, args.text(0), reply.buf.toString('latin1', 1, reply.pos).trimEnd(), command.isScript);
+    reply.rewind(0);
+    this.deps.applied();
+    return true;
+  }
+
+  private run(command: Command, args: Args, db: number, offset: number): boolean {
+    const { executor, access, nowMs } = this.deps;
+    const { reply } = this;
+    executor.clockMs = 0;
+    if (command.isScript) return this.ownScripts().run(command, args, db, reply);
+    if (command.run === null) {
+      if (SCRIPT_RECORDS.has(command.fullName)) this.ownScripts().runForSession(command, args, reply);
+      else if (!IDLE_RECORDS.has(command.fullName)) this.leftOut.add(command.fullName);
+      return true;
+    }
+    const error = this.applier.route(command, args, db, ANY_SHARD);
+    if (error !== null) throw new UnknownDataError(this.path, offset, error, ADVICE_FOR_OWN_ERRORS);
+    const relative = countsFromNow(command.fullName, args);
+    if (relative) executor.clockMs = nowMs();
+    if (this.applier.apply(command, args, db, reply) !== DONE) return false;
+    if (relative) for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
+    return true;
+  }
+
+  private ownScripts(): RecordedScripts {
+    return (this.scripts ??= this.deps.makeScripts(this.deps.executor));
+  }
+
+  /** Handles MULTI (if `opens`) or EXEC. No atomicity is needed, because no client is served. */
+  bracket(opens: boolean, offset: number): void {
+    if (opens === this.isInside)
+      this.fail(
+        offset,
+        opens ? 'MULTI' : 'EXEC',
+        opens ? 'ERR MULTI calls can not be nested' : 'ERR EXEC without MULTI',
+      );
+    this.isInside = opens;
+  }
+
+  /**
+   * Logs a failed record, or throws. Redis skips a record that fails, because it failed in the same way when it was written. An error that
+   * only Skein has must stop the load, because in Redis the record did change data.
+   */
+  private fail(offset: number, name: string, error: string, isScript = false): void {
+    const { path } = this;
+    // The error of a script can be any text.
+    const hidden = isScript ? REDACTED : withoutArguments(error);
+    const text = `${name}: ${this.deps.executor.hidesUserData() ? hidden : error}`;
+    if (error.startsWith('OOM ')) throw new FileTooLargeError(path, offset);
+    if (OWN_ERRORS.test(error)) throw new UnknownDataError(path, offset, text, ADVICE_FOR_OWN_ERRORS);
+    if (!isScript && ERRORS_OF_OLDER_SERVERS.test(error))
+      throw new UnknownDataError(path, offset, text, ADVICE_FOR_NEWER_FILES);
+    if (!isScript && ERRORS_OF_SETTINGS.test(error))
+      throw new UnknownDataError(path, offset, text, ADVICE_FOR_SETTINGS);
+    if (this.failureStops) throw new UnknownDataError(path, offset, text, ADVICE_FOR_PANIC);
+    if (this.failed++ < FAILURES_NAMED) this.deps.warn(`${path}: the record at byte ${offset} failed: ${text}`);
+  }
+}
+
+/** Returns the command of a record. Throws UnknownDataError if it cannot be loaded. */
+export function loadableCommand(path: string, offset: number, args: Args, commands: CommandTable): Command {
+  // Records have the names that clients sent: those of rename-command, or the original ones.
+  const command = commands.lookup(args) ?? commands.lookupOwn(args);
+  if (command === null || command.isContainer)
+    throw new UnknownDataError(
+      path,
+      offset,
+      `Unknown command '${args.text(0)}' reading the append only file`,
+      ADVICE_FOR_UNKNOWN_COMMANDS + (writesForeignValues(args.text(0)) ? ` ${ADVICE_TO_SKIP}` : ''),
+    );
+  if (!command.arityFits(args.count))
+    throw damagedRecords(path, offset, `wrong number of arguments for '${command.fullName}'`);
+  return command;
+}
+
+/** Returns true if the record has a relative time to live. */
+export function countsFromNow(name: string, args: Args): boolean {
+  switch (name) {
+    case 'expire':
+    case 'pexpire':
+    case 'setex':
+    case 'psetex':
+      return true;
+    case 'set':
+      return hasOption(args, 3, 'ex') || hasOption(args, 3, 'px');
+    case 'getex':
+      return hasOption(args, 2, 'ex') || hasOption(args, 2, 'px');
+    case 'restore':
+    case 'restore-asking':
+      return !hasOption(args, 4, 'absttl');
+  }
+  return false;
+}
+
+function hasOption(args: Args, from: number, option: string): boolean {
+  for (let i = from; i < args.count; i++) if (args.equalsIgnoreCase(i, option)) return true;
+  return false;
+}

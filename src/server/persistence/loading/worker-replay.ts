@@ -1,0 +1,238 @@
+/**
+ * A worker's part in loading: checks and replays the journal files of its shards, and loads RDB files. It works in slices of 5 ms, so the
+ * event loop keeps running, clients get LOADING and INFO works. Records run like commands, but without client, gate and journal.
+ */
+
+import Denque from 'denque';
+import type { CommandTable } from '../../../engine/api/command.ts';
+import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
+import { systemFiles } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
+import { isSystemError } from '../../../env/thrown.ts';
+import { DamageError } from '../../../storage/files/damage.ts';
+import { DataSetError } from '../../../storage/files/data-set.ts';
+import { isRdbFile } from '../../../storage/files/rdb/rdb-file-reader.ts';
+import type { SumShare } from '../../../storage/files/rdb/rdb-input.ts';
+import {
+  FileTooLargeError,
+  type LoadSteps,
+  type RdbLoadDeps,
+  rdbLoadSteps,
+  WAITS,
+} from '../../../storage/files/rdb/rdb-load.ts';
+import { type FileScanRequest, TruncatedError } from '../../../storage/files/recovery.ts';
+import { type ReplayHandler, replaySteps } from '../../../storage/files/replay.ts';
+import { scanSteps } from '../../../storage/files/scan.ts';
+import { recordLoaded } from '../../../storage/shard/load-progress.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import type { ShardRange } from '../../../storage/shard/shard-range.ts';
+import type { ShardHeader } from '../../../storage/shard/shared-memory.ts';
+import type { FromWorker, LoadShare, RecordsRequest, ReplayRequest } from '../../threads/thread-messages.ts';
+import { JournalRecords } from './journal-records.ts';
+import { LoadDelay } from './load-delay.ts';
+import { shardsOf } from './load-shares.ts';
+import type { RecordedScripts } from './recorded-scripts.ts';
+import { loadRecords } from './redis-records.ts';
+import type { UnknownTypes } from './unknown-types.ts';
+
+const SLICE_MS = 5;
+
+export interface WorkerLoadDeps {
+  host: Host;
+  commands: CommandTable;
+  access: ShardAccess;
+  send: (message: FromWorker) => void;
+  /** Ends the process because of a bug. */
+  fail: (error: unknown) => never;
+  /** Makes an executor that does not journal and whose clock is at 0. */
+  makeExecutor: () => Executor;
+  /** Makes a runner for scripts in records of a Redis server. */
+  makeScripts: (executor: Executor) => RecordedScripts;
+  /** Stores a function library: its code, one byte per character. Throws DamageError if it has no name. */
+  library: (code: string) => void;
+  /** Returns the setting key-load-delay. */
+  delayMicros: () => number;
+  unknownTypes: UnknownTypes;
+}
+
+/** Work in steps. Its return value is sent to the acceptor. */
+export type LoadJob = LoadSteps<FromWorker>;
+
+/** Runs the load jobs of one worker in order, a slice at a time, and sends each result to the acceptor. */
+export class WorkerLoader {
+  private readonly deps: WorkerLoadDeps;
+  private readonly jobs = new Denque<LoadJob>();
+  private readonly delay: LoadDelay;
+  /** True while the first job waits for bytes. */
+  private isWaiting = false;
+
+  constructor(deps: WorkerLoadDeps) {
+    this.deps = deps;
+    this.delay = new LoadDelay(deps.delayMicros);
+  }
+
+  /** Checks the files of a shard, then sends `scanned` or `load-failed`. */
+  scan(order: FileScanRequest): void {
+    this.begin(this.scanJob(order));
+  }
+
+  /** Replays the files of a shard, then sends `replayed` or `load-failed`. */
+  replay(request: ReplayRequest): void {
+    this.begin(this.replayJob(request));
+  }
+
+  /** Loads the worker's shards from an RDB file, then sends `rdb-loaded` or `load-failed`. */
+  loadRdb(path: string, keepsExpired: boolean, share: LoadShare, sumShare: SumShare, shards: ShardRange): void {
+    this.begin(this.rdbJob(path, keepsExpired ? 0 : this.deps.host.clock.wallMs(), share, sumShare, shards));
+  }
+
+  /** Loads all shards from the records of a Redis server, then sends `records-loaded` or `load-failed`. */
+  loadRecords(request: RecordsRequest): void {
+    this.begin(this.recordsJob(request));
+  }
+
+  /** Resumes a job that waits for bytes. Called when the thread is woken. */
+  wake(): void {
+    if (!this.isWaiting) return;
+    this.isWaiting = false;
+    this.deps.host.soon(this.slice);
+  }
+
+  /** Runs a job after those that have begun, and sends its result to the acceptor. */
+  begin(job: LoadJob): void {
+    this.jobs.push(job);
+    if (this.jobs.length === 1) this.deps.host.soon(this.slice);
+  }
+
+  private readonly slice = (): void => {
+    const nowMs = this.deps.host.clock.uptimeMs();
+    this.delay.beginSlice(nowMs);
+    try {
+      while (this.jobs.length > 0 && !this.delay.isDue && this.deps.host.clock.uptimeMs() < nowMs + SLICE_MS) {
+        const step = this.jobs.peekFront()!.next();
+        this.isWaiting = step.value === WAITS;
+        if (this.isWaiting) return;
+        if (!step.done) continue;
+        this.jobs.shift();
+        this.deps.send(step.value);
+      }
+    } catch (error) {
+      if (!isDataError(error)) this.deps.fail(error);
+      this.deps.send({ kind: 'load-failed', message: error.message });
+      // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message arrives before its end.
+      if (error.cause instanceof HalfAppliedError) this.deps.host.exit(1, error.message);
+      return;
+    }
+    if (this.jobs.length === 0) return;
+    if (this.delay.isDue) this.deps.host.after(this.delay.beginWait(this.deps.host.clock.uptimeMs()), this.slice);
+    else this.deps.host.soon(this.slice);
+  };
+
+  private *scanJob({ shard, shards, files }: FileScanRequest): LoadJob {
+    return { kind: 'scanned', result: yield* scanSteps(systemFiles, files, shard, shards) };
+  }
+
+  private *recordsJob(request: RecordsRequest): LoadJob {
+    const { commands, access, makeExecutor, makeScripts, send } = this.deps;
+    const executor = makeExecutor();
+    const progress = (bytes: number): void => recordLoaded(access.headers[0], bytes);
+    const applied = (): void => this.delay.loaded(1);
+    const warn = (text: string): void => send({ kind: 'log', level: 'warning', text });
+    const deps = {
+      commands,
+      access,
+      executor,
+      makeScripts,
+      nowMs: this.deps.host.clock.wallMs,
+      applied,
+      progress,
+      warn,
+      unknownTypes: this.deps.unknownTypes,
+    };
+    const loaded = yield* loadRecords(request, deps);
+    yield* this.waitForDelay();
+    return { kind: 'records-loaded', loaded };
+  }
+
+  private *rdbJob(
+    path: string,
+    nowMs: number,
+    share: LoadShare,
+    sumShare: SumShare,
+    { first, end }: ShardRange,
+  ): LoadJob {
+    const isOwn = shardsOf(share);
+    const owns = (shard: number): boolean => shard >= first && shard < end && isOwn(shard);
+    const header = this.deps.access.headers[share.part];
+    const loaded = yield* rdbLoadSteps(path, { ...this.rdbParts(owns, nowMs, header), sumShare });
+    yield* this.waitForDelay();
+    return { kind: 'rdb-loaded', loaded };
+  }
+
+  /** Waits until the delay of key-load-delay is over. */
+  *waitForDelay(): Generator<void, void, void> {
+    while (this.delay.isDue) yield;
+  }
+
+  /** Returns what loads RDB data into the shards that `owns` accepts. `header` shows the progress. */
+  rdbParts(owns: (shard: number) => boolean, nowMs: number, header: ShardHeader): RdbLoadDeps {
+    const { spaces, latches, shardOfSlot } = this.deps.access;
+    const clockMs = this.deps.host.clock.monotonicMs();
+    const { hasher } = spaces[0];
+    const { library, unknownTypes } = this.deps;
+    const progress = (bytes: number, entries: number): void => {
+      recordLoaded(header, bytes);
+      this.delay.loaded(entries);
+    };
+    return {
+      files: systemFiles,
+      spaces,
+      shardOfSlot,
+      latches,
+      hasher,
+      owns,
+      nowMs,
+      clockMs,
+      progress,
+      library,
+      ...(unknownTypes.areSkipped && { skipKey: unknownTypes.markKey }),
+    };
+  }
+
+  private *replayJob({ shard, files }: ReplayRequest): LoadJob {
+    const executor = this.deps.makeExecutor();
+    const records = new JournalRecords(executor, this.deps.access, shard);
+    const header = this.deps.access.headers[shard];
+    let commands = 0;
+    const progress = (bytes: number): void => recordLoaded(header, bytes);
+    const handlerFor = (path: string): ReplayHandler => ({
+      apply: (db, args, offset) => {
+        if (!records.apply(db, args, path, offset)) return false;
+        this.delay.loaded(1);
+        commands++;
+        return true;
+      },
+      progress,
+      singleSteps: () => this.delay.isOn,
+    });
+    for (const file of files) {
+      if (isRdbFile(systemFiles, file.path))
+        commands += (yield* rdbLoadSteps(
+          file.path,
+          this.rdbParts((one) => one === shard, 0, header),
+        )).keys;
+      else yield* replaySteps(systemFiles, [file], handlerFor(file.path));
+    }
+    executor.batch.clear();
+    yield* this.waitForDelay();
+    return { kind: 'replayed', shard, commands };
+  }
+}
+
+/** Returns true if the error is caused by the data or the disk, not by a bug. */
+function isDataError(error: unknown): error is Error {
+  if (error instanceof DamageError || error instanceof DataSetError) return true;
+  if (error instanceof FileTooLargeError || error instanceof TruncatedError) return true;
+  return isSystemError(error);
+}

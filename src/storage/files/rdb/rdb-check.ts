@@ -1,0 +1,44 @@
+/** Checks the end mark and the checksum of an RDB file, without parsing it. */
+
+import { type Files, OPEN, readFully } from '../../../env/files.ts';
+import { Crc64 } from '../../types/encodings/crc64.ts';
+import { DamageError } from '../damage.ts';
+import { rdbSignature } from './rdb-input.ts';
+
+const PIECE_BYTES = 1024 * 1024;
+const SIGNATURE_BYTES = 9;
+const CHECKSUM_BYTES = 8;
+/** The first version with a checksum. */
+const CHECKSUM_SINCE = 5;
+const EOF = 255;
+
+/** Yields after each megabyte. Throws DamageError and system errors. Accepts a checksum of 0, which stands for none. */
+export function* checkRdbFile(files: Files, path: string): Generator<void, void, void> {
+  const fd = files.open(path, OPEN.read);
+  try {
+    const size = files.size(fd);
+    const buf = Buffer.alloc(PIECE_BYTES);
+    readFully(files, fd, buf, Math.min(SIGNATURE_BYTES, size), 0);
+    const signature = rdbSignature(buf);
+    const tail = signature !== null && signature.version >= CHECKSUM_SINCE ? CHECKSUM_BYTES : 0;
+    if (signature === null || size < SIGNATURE_BYTES + 1 + tail)
+      throw new DamageError(path, 0, 'it is not a complete RDB file');
+    const crc = new Crc64();
+    const end = size - tail;
+    let last = 0;
+    for (let at = 0; at < end; at += PIECE_BYTES) {
+      const want = Math.min(PIECE_BYTES, end - at);
+      if (readFully(files, fd, buf, want, at) < want) throw new DamageError(path, at, 'unexpected end');
+      crc.update(buf, 0, want);
+      last = buf[want - 1];
+      yield;
+    }
+    if (last !== EOF) throw new DamageError(path, end - 1, 'unexpected end');
+    if (tail === 0) return;
+    readFully(files, fd, buf, CHECKSUM_BYTES, end);
+    if (buf.readBigUInt64LE(0) !== 0n && !crc.equals(buf, 0))
+      throw new DamageError(path, end, 'its checksum is wrong (RDB CRC error)');
+  } finally {
+    files.close(fd);
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * An RDB file on disk, written under a working name.
+ *
+ * Invariant 1: the file gets its final name only when it is complete and on stable storage.
+ */
+import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts } from '../../../env/files.ts';
+import type { RdbSink } from './rdb-output.ts';
+
+/** An RdbSink that writes to a file. End it with `finish` or `abandon`. */
+export class RdbFileWriter implements RdbSink {
+  /** The number of bytes written so far. */
+  bytes = 0;
+  private readonly files: Files;
+  private readonly fd: number;
+  private readonly path: string;
+  private isOpen = true;
+
+  /** Creates the file at `path`; replaces an existing one. */
+  constructor(files: Files, path: string) {
+    this.files = files;
+    this.path = path;
+    files.remove(path);
+    this.fd = files.open(path, OPEN.create);
+  }
+
+  write(bytes: Buffer): void {
+    writeAllParts(this.files, this.fd, [bytes], this.bytes);
+    this.bytes += bytes.length;
+  }
+
+  /** Syncs the file and renames it to `finalPath`, which is in the same `directory`. */
+  finish(directory: string, finalPath: string): void {
+    this.files.syncData(this.fd);
+    this.isOpen = false;
+    this.files.close(this.fd);
+    this.files.rename(this.path, finalPath);
+    this.files.syncDirectory(directory);
+  }
+
+  /** Removes the unfinished file. */
+  abandon(): void {
+    if (this.isOpen) closeQuietly(this.files, this.fd);
+    removeQuietly(this.files, this.path);
+  }
+}

@@ -1,0 +1,364 @@
+/**
+ * Loads an RDB file into the shards of one thread, in steps. Each thread reads the whole file, takes the keys of its shards and skips the
+ * others. A step runs under the latches of these shards, and never waits for them: clients may use other databases meanwhile.
+ */
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
+import type { Files } from '../../../env/files.ts';
+import { skipRdbValue } from '../../keyspace/data-type-table.ts';
+import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../keyspace/entry.ts';
+import { setUsage } from '../../keyspace/key-usage.ts';
+import type { Keyspace } from '../../keyspace/keyspace.ts';
+import { RDB_OPCODE, RDB_TYPE } from '../../keyspace/rdb/rdb-types.ts';
+import { RdbValueReader, READ } from '../../keyspace/rdb/rdb-value-reader.ts';
+import { slotOf } from '../../keyspace/slot.ts';
+import { DamagedRdbError } from '../../types/encodings/rdb-reader.ts';
+import { RdbFileReader } from './rdb-file-reader.ts';
+import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
+import { RdbWalk, type SkippedKey } from './rdb-walk.ts';
+import { PUT, StringBatch } from '../string-batch.ts';
+import { TablePlan } from '../table-plan.ts';
+
+/** The budget of a step: a plain string costs 1, other entries 8. */
+const COST_PER_STEP = 512;
+const COST_OF_OTHERS = 8;
+/** A step also ends after this many bytes. */
+const BYTES_PER_STEP = 1 << 20;
+/** Limits of the first byte of a length that takes one byte, or two. */
+const ONE_BYTE_LENGTHS = 64;
+const TWO_BYTE_LENGTHS = 128;
+/** First byte of a string that is an integer of 1, 2 or 4 bytes. */
+const INT_8 = 0xc0;
+const INT_32 = 0xc2;
+/** Opcode and 8 bytes of an expiry time, value type, two lengths. */
+const MAX_HEAD_BYTES = 14;
+const TWO_32 = 4294967296;
+const SPIN_MICROS = 20;
+/** How many keys without a value are logged by name. */
+const EMPTY_KEYS_NAMED = 20;
+/** Space for an entry, its string value, and growth of the table. */
+const ENTRY_CAPACITY_BYTES = 1 << 20;
+
+export interface RdbLoadDeps {
+  files: Files;
+  /** Which blocks this thread sums up, if several load the file. `checkShares` must follow with the results of all. */
+  sumShare?: SumShare;
+  spaces: readonly Keyspace[];
+  /** The shard of each hash slot. */
+  shardOfSlot: Uint8Array;
+  latches: readonly Latch[];
+  hasher: HalfSipHash;
+  /** Returns true if this thread loads the shard. */
+  owns: (shard: number) => boolean;
+  /** Keys that expire by this unix ms are left out. With 0 none are, because records that follow may prolong their lives. */
+  nowMs: number;
+  /** Database 0 of the file is loaded into this one. */
+  firstDb?: number;
+  /** Monotonic ms for the access clocks. */
+  clockMs: number;
+  /** Takes a function library, on the thread that owns shard 0: its code, one byte per character. */
+  library: (code: string) => void;
+  /**
+   * If given, keys of types that Skein does not have are left out. The thread that owns shard 0 calls it for each, without latches. Otherwise
+   * the first one ends the load.
+   */
+  skipKey?: (skipped: SkippedKey) => void;
+  /** Called with the number of bytes and entries since the last call, including those of other threads' shards. */
+  progress: (bytes: number, entries: number) => void;
+}
+
+/** Thrown if the memory is too small for the file. */
+export class FileTooLargeError extends Error {
+  constructor(path: string, offset: number) {
+    super(
+      `${path}: the memory is full at byte ${offset}. A shard can take as much as the machine has, at most 64 GiB: use more shards.`,
+    );
+  }
+}
+
+export interface RdbLoaded {
+  /** The number of keys loaded, and of keys of these shards left out because their expiry time had passed. */
+  keys: number;
+  expired: number;
+  /** The number of keys without a value, which bugs of old servers have written, and the names of the first ones. They are left out. */
+  empty: number;
+  emptyKeys: string[];
+  /** The number of keys in the whole file that were left out for their type. */
+  skipped: number;
+  streamDb: number;
+  /** Modules whose data beside the keys was left out. */
+  modules: string[];
+  /** Null if the reader had no share of the blocks, or the file has no checksum. */
+  shareSum: ShareSum | null;
+  /** The end of the RDB data. Records of an append-only file may follow. */
+  endOffset: number;
+}
+
+/** A step yields it if the next one needs bytes that have not arrived. */
+export const WAITS = Symbol('waits');
+export type LoadSteps<Result> = Generator<unknown, Result, void>;
+
+/** Loads the file at `path`, and yields between steps. Throws DamageError, FileTooLargeError and system errors. */
+export function* rdbLoadSteps(path: string, deps: RdbLoadDeps): LoadSteps<RdbLoaded> {
+  const reader = new RdbFileReader(deps.files, path, deps.sumShare);
+  try {
+    return yield* loadSteps(reader, deps);
+  } finally {
+    reader.close();
+  }
+}
+
+/** Works like `rdbLoadSteps`, for any input. */
+export function* loadSteps(reader: RdbInput, deps: RdbLoadDeps): LoadSteps<RdbLoaded> {
+  const latches = deps.latches.filter((_, shard) => deps.owns(shard));
+  try {
+    const load = new RdbLoad(reader, deps);
+    const skippedInStep: SkippedKey[] = [];
+    let skipped = 0;
+    if (deps.skipKey !== undefined) load.skipKey = (one) => skippedInStep.push(one);
+    for (; ; yield) {
+      while (!reader.refill()) yield WAITS;
+      const isDone = stepLatched(load, latches);
+      skipped += skippedInStep.length;
+      for (const one of skippedInStep.splice(0)) if (deps.owns(0)) deps.skipKey!(one);
+      if (isDone) break;
+    }
+    const { keys, expired, empty, emptyKeys, streamDb } = load;
+    const { shareSum, offset: endOffset } = reader;
+    const modules = [...load.modules];
+    return { keys, expired, empty, emptyKeys, skipped, streamDb, modules, shareSum, endOffset };
+  } catch (error) {
+    if (error instanceof DamagedRdbError) throw reader.located(error);
+    throw error;
+  }
+}
+
+/** Runs one step if the latches are free. Returns true at the end of the file. */
+function stepLatched(load: RdbLoad, latches: readonly Latch[]): boolean {
+  if (acquireAllOrBusy(latches, latches.length, SPIN_MICROS) !== -1) return false;
+  try {
+    return load.step();
+  } finally {
+    releaseAll(latches, latches.length);
+  }
+}
+
+class RdbLoad extends RdbWalk {
+  keys = 0;
+  expired = 0;
+  empty = 0;
+  readonly emptyKeys: string[] = [];
+  private readonly deps: RdbLoadDeps;
+  private readonly values: RdbValueReader[];
+  private readonly shardOfSlot: Uint8Array;
+  /** The batch of each shard, or null if another thread loads it. */
+  private readonly batches: (StringBatch | null)[];
+  /** The database that takes the keys, and the buffer of the strings in the batches. */
+  private batchDb = 0;
+  private batchBuf: Buffer;
+  /** True while a value is being read. Batches must not use the keyspace meanwhile. */
+  private holds = false;
+  private readonly plan: TablePlan;
+  private readonly clock: number;
+  /** Bytes reported to `progress`, and entries not reported yet. */
+  private reportedBytes = 0;
+  private entries = 0;
+  private key = Buffer.alloc(256);
+
+  constructor(reader: RdbInput, deps: RdbLoadDeps) {
+    super(reader, deps.spaces[0].databases);
+    this.deps = deps;
+    this.values = deps.spaces.map((space) => new RdbValueReader(space));
+    this.shardOfSlot = deps.shardOfSlot;
+    const { spaces, hasher, owns } = deps;
+    this.batches = spaces.map((ks, shard) => (owns(shard) ? new StringBatch(ks, hasher) : null));
+    this.plan = new TablePlan(spaces, owns);
+    this.clock = spaces[0].usage.clockAt(Math.floor(deps.clockMs / 1000));
+    this.batchBuf = reader.buf;
+    this.batchDb = deps.firstDb ?? 0;
+    reader.beforeMove = () => this.holds || this.putAll();
+  }
+
+  /** Reads some entries. Returns true at the end of the file. */
+  step(): boolean {
+    if (this.plan.step()) return false;
+    let done = false;
+    const { reader } = this;
+    for (let left = COST_PER_STEP; left > 0 && !done; left -= COST_OF_OTHERS) {
+      if (reader.version !== 0) left -= this.strings(left);
+      const outcome = left > 0 && this.nextWhole();
+      if (outcome === null) break;
+      done = outcome;
+      if (reader.offset - this.reportedBytes > BYTES_PER_STEP) break;
+    }
+    if (done || reader.isArriving) this.putAll();
+    this.deps.progress(reader.offset - this.reportedBytes, this.entries);
+    this.reportedBytes = reader.offset;
+    this.entries = 0;
+    return done;
+  }
+
+  /** Works like `next`. Returns null if the entry has not arrived completely; the reader then stays before it. */
+  private nextWhole(): boolean | null {
+    const { reader } = this;
+    const { pos } = reader;
+    try {
+      if (reader.version !== 0) return this.next();
+      reader.readSignature();
+      return false;
+    } catch (error) {
+      if (error !== NOT_YET) throw error;
+      reader.pos = pos;
+      return null;
+    }
+  }
+
+  /**
+   * Reads up to `max` plain strings and integers, while they are complete in the reader's buffer. Returns their number. Does the same as
+   * `next` for each, but faster: no call is made for entries of other threads.
+   */
+  private strings(max: number): number {
+    if (this.expiry !== NO_EXPIRY || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
+    const { reader, deps, batches, shardOfSlot, plan } = this;
+    const { buf, end } = reader;
+    if (this.batchBuf !== buf) this.putAll();
+    this.batchBuf = buf;
+    let { pos } = reader;
+    let count = 0;
+    for (; count < max && pos + MAX_HEAD_BYTES <= end; count++) {
+      let at = pos;
+      let expiry = NO_EXPIRY;
+      if (buf[at] === RDB_OPCODE.expireTimeMs) {
+        expiry = Math.min(buf.readInt32LE(at + 5) * TWO_32 + buf.readUInt32LE(at + 1), MAX_EXPIRY_MS);
+        at += 9;
+      }
+      if (buf[at++] !== RDB_TYPE.string) break;
+      let length = buf[at++];
+      if (length >= ONE_BYTE_LENGTHS) {
+        if (length >= TWO_BYTE_LENGTHS) break;
+        length = ((length & 63) << 8) | buf[at++];
+      }
+      const keyStart = at;
+      const keyEnd = keyStart + length;
+      if (keyEnd + 2 > end) break;
+      at = keyEnd;
+      const form = buf[at++];
+      length = form;
+      if (form >= ONE_BYTE_LENGTHS) {
+        if (form < TWO_BYTE_LENGTHS) length = ((form & 63) << 8) | buf[at++];
+        else if (form >= INT_8 && form <= INT_32) length = 1 << (form - INT_8);
+        else break;
+      }
+      if (at + length > end) break;
+      pos = at + length;
+      const shard = shardOfSlot[slotOf(buf, keyStart, keyEnd)];
+      plan.met[shard] = 1;
+      const batch = batches[shard];
+      if (batch === null) continue;
+      reader.pos = pos;
+      if (expiry !== NO_EXPIRY && expiry <= deps.nowMs) this.expired++;
+      else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, expiry);
+      else if (batch.add(keyStart, keyEnd, at, pos, expiry)) this.put(batch);
+    }
+    reader.pos = pos;
+    this.entries += count;
+    plan.record(count);
+    return count;
+  }
+
+  /** Adds a key whose value is an integer of 1, 2 or 4 bytes between `at` and the reader's position. */
+  private addNumber(batch: StringBatch, keyStart: number, keyEnd: number, at: number, expiry: number): void {
+    const { buf, pos } = this.reader;
+    const shift = 32 - ((pos - at) << 3);
+    let value = buf[at];
+    for (let i = 1; at + i < pos; i++) value |= buf[at + i] << (i << 3);
+    if (batch.addNumber(keyStart, keyEnd, (value << shift) >> shift, expiry)) this.put(batch);
+  }
+
+  private put(batch: StringBatch): void {
+    const count = batch.size;
+    const outcome = batch.put(this.batchDb, this.batchBuf, this.clock);
+    if (outcome !== PUT.ok) this.refuse(outcome === PUT.twice);
+    this.keys += count;
+  }
+
+  /** Stores all batches. Returns false, which tells `beforeMove` that the buffer's bytes are not needed any more. */
+  private putAll(): boolean {
+    for (const batch of this.batches) if (batch !== null) this.put(batch);
+    return false;
+  }
+
+  private refuse(twice: boolean): never {
+    if (twice) throw new DamagedRdbError('a key occurs twice');
+    const { path, offset } = this.reader;
+    throw new FileTooLargeError(path, offset);
+  }
+
+  protected override selected(): void {
+    this.putAll();
+    this.batchDb = (this.deps.firstDb ?? 0) + this.db;
+  }
+
+  protected override expect(keys: number): void {
+    this.plan.expect(this.batchDb, keys, this.reader.bytesLeft);
+  }
+
+  protected override library(code: string): void {
+    if (this.deps.owns(0)) this.deps.library(code);
+  }
+
+  protected override entry(rdbType: number): void {
+    const { reader, deps } = this;
+    const length = reader.sEnd - reader.sStart;
+    if (this.key.length < length) this.key = Buffer.alloc(length * 2);
+    reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);
+    const shard = this.shardOfSlot[slotOf(this.key, 0, length)];
+    this.plan.met[shard] = 1;
+    this.plan.record(1);
+    const expired = this.expiry !== NO_EXPIRY && this.expiry <= deps.nowMs;
+    if (expired && deps.owns(shard)) this.expired++;
+    if (!deps.owns(shard) || expired) skipRdbValue(rdbType, reader);
+    else this.load(rdbType, shard, length);
+    this.entries++;
+  }
+
+  private load(rdbType: number, shard: number, keyBytes: number): void {
+    const { reader, deps, key, batchDb: db } = this;
+    const ks = deps.spaces[shard];
+    const value = this.values[shard];
+    const hash = deps.hasher.hash(key, 0, keyBytes);
+    if (reader.isArriving) this.needValue(rdbType);
+    this.holds = true;
+    const outcome = value.read(rdbType, reader);
+    const capacity = outcome !== READ.outOfMemory && ks.reserve(keyBytes + ENTRY_CAPACITY_BYTES);
+    const twice = ks.find(db, hash, key, 0, keyBytes) !== 0;
+    if (outcome === READ.ok && capacity && !twice) this.link(ks, value, hash, keyBytes);
+    else value.drop();
+    this.holds = false;
+    if (outcome === READ.damaged) throw value.damage!;
+    if (outcome === READ.empty) return this.recordEmpty(keyBytes);
+    if (twice || !capacity) this.refuse(twice);
+  }
+
+  /** Throws NOT_YET before anything is built from a part of the value. */
+  private needValue(rdbType: number): void {
+    const { pos } = this.reader;
+    skipRdbValue(rdbType, this.reader);
+    this.reader.pos = pos;
+  }
+
+  private recordEmpty(keyBytes: number): void {
+    if (this.empty++ < EMPTY_KEYS_NAMED) this.emptyKeys.push(this.key.toString('latin1', 0, keyBytes));
+  }
+
+  private link(ks: Keyspace, value: RdbValueReader, hash: number, keyBytes: number): void {
+    const { reader, key, batchDb: db, expiry } = this;
+    ks.clock = this.clock;
+    const h =
+      value.type === TYPE_STRING
+        ? ks.setString(db, hash, key, 0, keyBytes, reader.sBuf, reader.sStart, reader.sEnd, expiry, 0)
+        : ks.createStructure(db, hash, key, 0, keyBytes, value.type, value.root, value.encoding, expiry, 0);
+    setUsage(ks, h, this.idleSeconds, this.frequency);
+    this.keys++;
+  }
+}

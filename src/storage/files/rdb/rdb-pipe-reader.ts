@@ -1,0 +1,105 @@
+/**
+ * Reads a snapshot while it arrives. It never waits: if bytes are missing, `need` throws NOT_YET. The caller goes back to the beginning of
+ * the entry, and tries again when `refill` returns true.
+ */
+
+import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
+import { DamageError } from '../damage.ts';
+import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
+
+const NAME = 'The snapshot of the master';
+const BUFFER_BYTES = 256 * 1024;
+/** Each thread holds a whole entry in its buffer. So a larger one comes through a file, if the server can write one. */
+export const MAX_ENTRY_BYTES = { withFiles: 128 * 2 ** 20, withoutFiles: 2 ** 30 };
+/** The length that is assumed, since the real one is unknown. It limits the tables that a damaged number of keys can create. */
+const ASSUMED_BYTES = 96 * 2 ** 20;
+
+/** Thrown if an entry is too large to be loaded from the socket. The next attempt uses a file. */
+export class EntryTooLargeError extends DamageError {
+  constructor(offset: number, maxBytes: number) {
+    const errorText = `an entry has more than ${maxBytes} bytes`;
+    super(NAME, offset, errorText, 'The next attempt uses a file.', 'cannot be loaded from the socket');
+  }
+}
+
+/** Thrown if the transfer breaks off before the end of the snapshot. */
+export class PipeCutError extends DamageError {
+  constructor(offset: number) {
+    super(NAME, offset, 'the rest did not come', '', 'ends');
+  }
+}
+
+/** One thread's reader of the master's snapshot, from a pipe that several threads read. */
+export class RdbPipeReader extends RdbInput {
+  override readonly isArriving = true;
+  private readonly pipe: BroadcastPipe;
+  private readonly reader: number;
+  private readonly freedCapacity: () => void;
+  private readonly maxEntryBytes: number;
+  /** True once all bytes of the snapshot have been in the buffer. */
+  private hasAll = false;
+  private isStarved = false;
+  /** The next attempt needs this many bytes in the buffer. */
+  private wanted = 0;
+
+  /** `reader` is its number in the pipe. `freedCapacity` wakes the writer. */
+  constructor(
+    pipe: BroadcastPipe,
+    reader: number,
+    share: SumShare,
+    freedCapacity: () => void,
+    maxEntryBytes = MAX_ENTRY_BYTES.withFiles,
+  ) {
+    super(NAME, Buffer.alloc(BUFFER_BYTES), share);
+    this.pipe = pipe;
+    this.reader = reader;
+    this.freedCapacity = freedCapacity;
+    this.maxEntryBytes = maxEntryBytes;
+  }
+
+  override get bytesLeft(): number {
+    return ASSUMED_BYTES;
+  }
+
+  override need(bytes: number): void {
+    if (this.pos + bytes <= this.end) return;
+    if (this.hasAll) throw this.damage('unexpected end');
+    this.isStarved = true;
+    throw NOT_YET;
+  }
+
+  override refill(): boolean {
+    if (this.isStarved) this.ensureCapacity();
+    while (this.end < this.wanted && !this.hasAll) if (!this.receive()) return false;
+    return true;
+  }
+
+  /** Reads from the pipe. Returns false if it has no news. */
+  private receive(): boolean {
+    const bytes = this.pipe.read(this.reader, this.buf.subarray(this.end));
+    if (bytes === PIPE.gone) throw new PipeCutError(this.offset);
+    if (bytes === PIPE.ended) this.hasAll = true;
+    if (bytes > 0) {
+      this.end += bytes;
+      this.freedCapacity();
+    }
+    return bytes !== 0;
+  }
+
+  /** Prepares the buffer for the next attempt. Each attempt has twice the bytes, so a long entry is parsed only a few times. */
+  private ensureCapacity(): void {
+    const left = this.end - this.pos;
+    if (left >= this.maxEntryBytes) throw new EntryTooLargeError(this.offset, this.maxEntryBytes);
+    this.isStarved = false;
+    this.wanted = Math.min(left * 2 + 1, this.maxEntryBytes);
+    this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
+  }
+
+  /** Returns true if the transfer ends after the checksum, or false if that is not known yet. Throws DamageError if bytes follow. */
+  endsHere(): boolean {
+    this.moveTo(this.buf);
+    if (this.end === 0) this.receive();
+    if (this.end > 0) throw this.damage('bytes follow its end');
+    return this.hasAll;
+  }
+}

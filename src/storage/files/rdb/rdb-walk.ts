@@ -1,0 +1,152 @@
+/** Reads the structure of an RDB file. Subclasses handle the entries. */
+
+import { isKnownRdbType } from '../../keyspace/data-type-table.ts';
+import { DEFINITION_AUX } from '../../keyspace/definitions.ts';
+import { MAX_KEY_BYTES, NO_EXPIRY } from '../../keyspace/entry.ts';
+import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
+import { readRdbLibrary } from '../../keyspace/rdb/rdb-library.ts';
+import { RDB_OPCODE, RDB_TYPE, rdbTypeOf } from '../../keyspace/rdb/rdb-types.ts';
+import { ADVICE_FOR_MODULES, moduleName, refuseRdbType, UnknownRdbError } from '../../keyspace/rdb/rdb-unknown.ts';
+import type { RdbInput } from './rdb-input.ts';
+
+const ADVICE_FOR_LONG_KEYS = `Keys have at most ${MAX_KEY_BYTES} bytes. Rename it on the server that wrote the file.`;
+const ADVICE_FOR_MOVES = 'Save again on the server that wrote the file, after the slots have been moved.';
+
+/** A key whose value was left out, because Skein does not have its type. */
+export interface SkippedKey {
+  db: number;
+  /** The beginning of the key, one byte per character. */
+  key: string;
+  type: string;
+}
+
+const MAX_SKIPPED_KEY_BYTES = 1024;
+
+/** Call `next` until it returns true. Each key goes to `entry`, which must read its value. */
+export abstract class RdbWalk {
+  /** If set, it takes the keys of types that Skein does not have. Otherwise the first one is an error. */
+  skipKey: ((skipped: SkippedKey) => void) | null = null;
+  /** The number of function libraries so far. */
+  libraries = 0;
+  /** The database in which the replication stream goes on. */
+  streamDb = 0;
+  /** Modules with data beside the keys, which is skipped. */
+  readonly modules = new Set<string>();
+  protected readonly reader: RdbInput;
+  protected db = 0;
+  /** The expiry time of the next entry, in unix ms. */
+  protected expiry = NO_EXPIRY;
+  /** How the next entry was used, or -1 if the file does not say. */
+  protected idleSeconds = -1;
+  protected frequency = -1;
+  private readonly databases: number;
+
+  /** `databases` is how many the server has. */
+  constructor(reader: RdbInput, databases: number) {
+    this.reader = reader;
+    this.databases = databases;
+  }
+
+  /** Reads the value of an entry. Its key is the reader's last string. */
+  protected abstract entry(rdbType: number): void;
+
+  /** Called when entries of another database follow. */
+  protected selected(): void {}
+
+  /** Called with the number of keys of the database, as the file has it. It may be wrong. */
+  protected expect(_keys: number): void {}
+
+  /** Called with a function library or a definition: its text, one byte per character. */
+  protected library(_code: string): void {}
+
+  private aux(): void {
+    const { reader } = this;
+    reader.string();
+    const name = reader.sBuf.toString('latin1', reader.sStart, reader.sEnd);
+    reader.string();
+    if (name === DEFINITION_AUX) this.library(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd));
+    if (name === 'repl-stream-db')
+      this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
+  }
+
+  /** Reads an entry from its key on. Throws if its type or the length of its key is not supported. */
+  private readEntry(rdbType: number): void {
+    const { reader, db } = this;
+    // The look at a module's id can fetch bytes of the file, which would overwrite the key.
+    if (rdbType === RDB_TYPE.moduleValue) reader.heldString();
+    else reader.string();
+    const bytes = reader.sEnd - reader.sStart;
+    if (!isKnownRdbType(rdbType, reader)) {
+      const key = reader.sBuf.toString('latin1', reader.sStart, reader.sStart + Math.min(bytes, MAX_SKIPPED_KEY_BYTES));
+      if (this.skipKey === null || !isForeignRdbType(rdbType, reader)) refuseRdbType(rdbType, reader, key);
+      this.skipKey({ db, key, type: skipForeignValue(rdbType, reader) });
+      return;
+    }
+    if (bytes > MAX_KEY_BYTES) throw new UnknownRdbError(`a key of ${bytes} bytes is too long`, ADVICE_FOR_LONG_KEYS);
+    this.entry(rdbType);
+  }
+
+  /** Reads an entry or opcode. Returns true at the end. Throws DamagedRdbError and DamageError. */
+  next(): boolean {
+    const { reader } = this;
+    const code = reader.byte();
+    switch (code) {
+      case RDB_OPCODE.eof:
+        reader.checkSum();
+        return true;
+      case RDB_OPCODE.selectDb:
+        this.db = reader.length();
+        if (this.db >= this.databases) throw tooFewDatabases(this.db, this.databases);
+        this.selected();
+        return false;
+      case RDB_OPCODE.resizeDb:
+        this.expect(reader.length());
+        reader.length();
+        return false;
+      case RDB_OPCODE.aux:
+        this.aux();
+        return false;
+      case RDB_OPCODE.expireTimeMs:
+        this.expiry = reader.millis();
+        return false;
+      case RDB_OPCODE.expireTime:
+        this.expiry = reader.seconds() * 1000;
+        return false;
+      case RDB_OPCODE.freq:
+        this.frequency = reader.byte();
+        return false;
+      case RDB_OPCODE.idle:
+        this.idleSeconds = reader.length();
+        return false;
+      case RDB_OPCODE.function2:
+      case RDB_OPCODE.functionPreGa:
+        this.library(readRdbLibrary(code, reader)!);
+        this.libraries++;
+        return false;
+      case RDB_OPCODE.slotInfo:
+        // These are the slot number, its keys, and its keys with an expiry time: hints like those of resizeDb.
+        for (let i = 0; i < 3; i++) reader.length();
+        return false;
+      case RDB_OPCODE.moduleAux:
+        this.modules.add(moduleName(reader.bigLength()));
+        // These say when the data was written.
+        reader.length();
+        reader.length();
+        skipModuleParts(reader);
+        return false;
+      case RDB_OPCODE.keyMetaOrSlotImport:
+        if (reader.isValkey) throw new UnknownRdbError('slots were being moved to the server', ADVICE_FOR_MOVES);
+        throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
+    }
+    this.readEntry(rdbTypeOf(code, reader.isValkey));
+    this.expiry = NO_EXPIRY;
+    this.idleSeconds = this.frequency = -1;
+    return false;
+  }
+}
+
+/** Returns the error for data that uses database `db`, while this server has only `databases`. */
+export function tooFewDatabases(db: number, databases: number): UnknownRdbError {
+  const advice = `The setting databases must be at least ${db + 1}.`;
+  return new UnknownRdbError(`it uses database ${db}, but this server has only ${databases}`, advice);
+}

@@ -1,0 +1,99 @@
+/** Makes the value of a long DUMP payload in steps, before RESTORE runs. No key has the value meanwhile, so other commands may run between them. */
+import { Crc64 } from '../../types/encodings/crc64.ts';
+import { RdbReader } from '../../types/encodings/rdb-reader.ts';
+import type { ValueSink } from '../data-type.ts';
+import { NO_KEY } from '../key-accounts.ts';
+import type { Keyspace } from '../keyspace.ts';
+import { PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts';
+import { RdbValueReader, READ } from './rdb-value-reader.ts';
+
+/** A shorter payload is read at once. */
+export const LONG_PAYLOAD_BYTES = 64 * 1024;
+const CHECKED_BYTES_PER_STEP = 64 * 1024;
+const READ_BYTES_PER_STEP = 8 * 1024;
+const CHECKSUM_BYTES = 8;
+
+/** Prepares the record of the command for bytes [start, end) of the payload. Called under the latch. */
+type OnPart = (start: number, end: number) => void;
+
+/** Makes a value from an argument that is no DUMP payload (CommandSpec.payloadSource). */
+export interface ValueSource {
+  /** The id of the value's type. */
+  readonly type: number;
+  /** Builds the value in `sink`, and yields after a few KiB. It may build nothing. */
+  build(sink: ValueSink): Iterable<void>;
+}
+
+/** Verifies and decodes one payload. Call `step` until `isDone`, then `take` or `drop` the value. */
+export class PayloadBuild {
+  readonly ks: Keyspace;
+  readonly reader: RdbReader;
+  readonly value: RdbValueReader;
+  /** What makes the value, or null if the payload is that of DUMP. */
+  readonly source: ValueSource | null;
+  isDone = false;
+  /** True if the checksum is right. If it is not, nothing is read. */
+  isWhole = false;
+  private outcome: number = READ.ok;
+  private isTaken = false;
+  private readonly steps: Generator<void, void>;
+
+  /** `payload` must not change. Without a source it must have passed `hasPayloadForm`. */
+  constructor(ks: Keyspace, payload: Buffer, onPart: OnPart, source: ValueSource | null = null) {
+    this.ks = ks;
+    this.source = source;
+    this.reader = new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
+    this.value = new RdbValueReader(ks);
+    this.steps = source === null ? this.run(payload, onPart) : this.runSource(source, payload.length, onPart);
+  }
+
+  /** Does the next step. The latch must be held, as for the other methods. */
+  step(): void {
+    // The memory rules may change between steps.
+    this.ks.arena.account = NO_KEY;
+    this.isDone = this.steps.next().done === true;
+  }
+
+  private *run(payload: Buffer, onPart: OnPart): Generator<void, void> {
+    const crc = new Crc64();
+    const end = payload.length - CHECKSUM_BYTES;
+    for (let at = 0; at < end; at += CHECKED_BYTES_PER_STEP) {
+      const partEnd = Math.min(at + CHECKED_BYTES_PER_STEP, end);
+      crc.update(payload, at, partEnd);
+      onPart(at, partEnd);
+      yield;
+    }
+    this.isWhole = crc.equals(payload, end);
+    if (!this.isWhole) return;
+    const type = payloadType(payload, 0, payload.length);
+    this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
+  }
+
+  private *runSource(source: ValueSource, bytes: number, onPart: OnPart): Generator<void, void> {
+    for (let at = 0; at < bytes; at += CHECKED_BYTES_PER_STEP) {
+      onPart(at, Math.min(at + CHECKED_BYTES_PER_STEP, bytes));
+      yield;
+    }
+    this.outcome = yield* this.value.buildInSteps(source.type, source.build(this.value));
+  }
+
+  /** True if there is a value that only `drop` would free. */
+  get hasValue(): boolean {
+    return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
+  }
+
+  /** Hands the value to the caller and charges it to the arena's current account. Returns one of READ, like RdbValueReader.read. */
+  take(): number {
+    const { accounts, arena, values } = this.ks;
+    const { type, root, encoding } = this.value;
+    if (root !== 0 && accounts.rules !== null)
+      accounts.move(NO_KEY, arena.account, values.kind(type).memoryBytes(root, encoding, 0));
+    this.isTaken = true;
+    return this.outcome;
+  }
+
+  drop(): void {
+    this.ks.arena.account = NO_KEY;
+    this.value.drop();
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * Reads lists and sets of all RDB types. After each change of root or encoding `made` is called: the caller frees the value if reading
+ * fails.
+ */
+import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
+import { CompactWalk } from '../../types/encodings/compact-walk.ts';
+import { isSoundIntSet } from '../../types/encodings/int-set.ts';
+import { LIST_ENCODING } from '../../types/lists/list-value.ts';
+import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
+import { MAX_SET_MEMBER_BYTES, SET_ENCODING } from '../../types/sets/set-value.ts';
+import { ZipWalk } from '../../types/encodings/ziplist.ts';
+import type { Keyspace } from '../keyspace.ts';
+import { RDB_TYPE } from './rdb-types.ts';
+
+const PLAIN_NODE = 1;
+const PACKED_NODE = 2;
+
+/** Reserves space in the shard, or throws. */
+type Reserve = (bytes: number) => void;
+
+/** Reads the number of elements of a collection. Throws EmptyValueError if it is 0. */
+export function countOf(from: RdbReader): number {
+  const count = from.length();
+  if (count === 0) throw new EmptyValueError();
+  return count;
+}
+
+/** Reads a list, and leaves its root and encoding in the registers of `lists`. */
+export function readRdbList(ks: Keyspace, rdbType: number, from: RdbReader, reserve: Reserve, made: () => void): void {
+  const { lists } = ks.values;
+  reserve(0);
+  lists.open(lists.quick.create(), LIST_ENCODING.quick);
+  made();
+  switch (rdbType) {
+    case RDB_TYPE.list:
+      for (let left = countOf(from); left > 0; left--) pushString(ks, from, reserve);
+      break;
+    case RDB_TYPE.listZiplist:
+      pushZiplist(ks, from, reserve);
+      break;
+    case RDB_TYPE.listQuicklist:
+      for (let left = countOf(from); left > 0; left--) pushZiplist(ks, from, reserve);
+      break;
+    case RDB_TYPE.listQuicklist2:
+      for (let left = countOf(from); left > 0; left--) readNode(ks, from, reserve);
+      break;
+  }
+  if (lists.length() === 0) throw new EmptyValueError();
+  lists.settleLoaded();
+}
+
+/** Works like readRdbList, for RDB_TYPE.listQuicklist2. Yields after each node; other lists may be opened then. */
+export function* readListNodes(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
+  const { lists } = ks.values;
+  reserve(0);
+  const root = lists.quick.create();
+  lists.open(root, LIST_ENCODING.quick);
+  made();
+  for (let left = countOf(from); left > 0; left--) {
+    readNode(ks, from, reserve);
+    yield;
+    lists.open(root, LIST_ENCODING.quick);
+  }
+  if (lists.length() === 0) throw new EmptyValueError();
+  reserve(0);
+  lists.settleLoaded();
+  made();
+}
+
+function pushString(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
+  const { lists } = ks.values;
+  from.string();
+  reserve(from.sEnd - from.sStart);
+  lists.push(false, from.sBuf, from.sStart, from.sEnd);
+}
+
+function pushZiplist(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
+  const { lists } = ks.values;
+  from.heldString();
+  reserve((from.sEnd - from.sStart) * 4);
+  const walk = new ZipWalk(from.sBuf, from.sStart, from.sEnd, false);
+  while (walk.next()) lists.push(false, walk.vBuf, walk.vStart, walk.vEnd);
+}
+
+function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
+  const { lists } = ks.values;
+  const kind = from.length();
+  if (kind === PLAIN_NODE) {
+    pushString(ks, from, reserve);
+    // Only long elements have a node of their own.
+    if (from.sStart === from.sEnd) throw new DamagedRdbError('empty list node');
+    return;
+  }
+  if (kind !== PACKED_NODE) throw new DamagedRdbError(`unknown kind of list node: ${kind}`);
+  from.string();
+  const { sBuf, sStart, sEnd } = from;
+  if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
+  reserve(sEnd - sStart);
+  // Old servers have written empty nodes.
+  if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
+  lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
+}
+
+/** Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a hash table stays one. */
+export function readRdbSet(
+  ks: Keyspace,
+  rdbType: number,
+  from: RdbReader,
+  keepsForm: boolean,
+  reserve: Reserve,
+  made: () => void,
+): void {
+  const { sets } = ks.values;
+  reserve(0);
+  if (rdbType === RDB_TYPE.set) {
+    const count = countOf(from);
+    for (let i = 0; i < count; i++) {
+      from.string();
+      const { sBuf, sStart, sEnd } = from;
+      reserve((sEnd - sStart) * 2);
+      if (i === 0 && keepsForm && count > ks.values.limits.setMaxListpackEntries) sets.createIn(SET_ENCODING.table);
+      else if (i === 0) sets.create(sBuf, sStart, sEnd, count);
+      if (i === 0) made();
+      addMember(ks, sBuf, sStart, sEnd, made);
+    }
+    return;
+  }
+  from.heldString();
+  const { sBuf, sStart, sEnd } = from;
+  reserve((sEnd - sStart) * 4);
+  if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, made);
+  else readListpack(ks, sBuf, sStart, sEnd, made);
+}
+
+/** Works like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
+export function* readSetMembers(ks: Keyspace, from: RdbReader, reserve: Reserve, made: () => void): Generator<void> {
+  const { sets } = ks.values;
+  const count = countOf(from);
+  for (let i = 0; i < count; i++) {
+    from.string();
+    reserve((from.sEnd - from.sStart) * 2);
+    if (i === 0) sets.create(from.sBuf, from.sStart, from.sEnd, count);
+    made();
+    addMember(ks, from.sBuf, from.sStart, from.sEnd, made);
+    const { root, encoding } = sets;
+    yield;
+    sets.root = root;
+    sets.encoding = encoding;
+  }
+}
+
+function addMember(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {
+  const { sets } = ks.values;
+  if (end - start > MAX_SET_MEMBER_BYTES) throw new DamagedRdbError('a member is too long');
+  const isNew = sets.add(sets.root, sets.encoding, buf, start, end);
+  made();
+  if (!isNew) throw new DamagedRdbError('duplicate member');
+}
+
+function readIntSet(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {
+  const { sets } = ks.values;
+  if (!isSoundIntSet(buf, start, end)) throw new DamagedRdbError('damaged intset');
+  sets.root = sets.integers.createFrom(buf, start, end);
+  sets.encoding = SET_ENCODING.integers;
+  made();
+  sets.expectIntegers();
+  made();
+}
+
+function readListpack(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {
+  const { sets } = ks.values;
+  if (!isSoundCompactList(buf, start, end)) throw new DamagedRdbError('damaged listpack');
+  const walk = new CompactWalk();
+  const count = walk.begin(buf, start);
+  let any = false;
+  while (walk.next()) {
+    if (!any) {
+      sets.create(walk.vBuf, walk.vStart, walk.vEnd, count);
+      made();
+    }
+    any = true;
+    addMember(ks, walk.vBuf, walk.vStart, walk.vEnd, made);
+  }
+  if (!any) throw new EmptyValueError();
+}

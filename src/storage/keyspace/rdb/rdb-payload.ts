@@ -1,0 +1,79 @@
+/** DUMP payloads: RDB type, value, RDB version (2 bytes), CRC-64 (8 bytes). */
+import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { Crc64 } from '../../types/encodings/crc64.ts';
+import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import { type Dialect, OWN_DIALECT } from './dialects.ts';
+import type { Keyspace } from '../keyspace.ts';
+import { isKnownRdbVersion, isValkeyVersion, payloadVersionFor, rdbTypeOf } from './rdb-types.ts';
+import { RdbValueWriter } from './rdb-value-writer.ts';
+
+/** The bytes of the version and the checksum. */
+export const PAYLOAD_TAIL_BYTES = 10;
+const ELEMENTS_PER_STEP = 1024;
+
+const crc = new Crc64();
+const out = new RdbWriter();
+const writers = new WeakMap<Keyspace, RdbValueWriter>();
+
+function writerAt(ks: Keyspace, h: number, dialect: Dialect): RdbValueWriter {
+  let writer = writers.get(ks);
+  if (writer === undefined) {
+    const view: BlockView = new LiveView(ks.arena);
+    writer = new RdbValueWriter(view, out);
+    writers.set(ks, writer);
+  }
+  writer.dialect = dialect;
+  writer.entry(h);
+  return writer;
+}
+
+/** Returns a writer whose buf[0, pos) is the payload of entry `h`, valid until the next call. `packs` compresses long strings. */
+export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dialect = OWN_DIALECT): RdbWriter {
+  const writer = writerAt(ks, h, dialect);
+  out.clear();
+  out.packs = packs;
+  const rdbType = writer.writeType();
+  writer.begin();
+  while (writer.step(ELEMENTS_PER_STEP));
+  out.sealPayload(0, payloadVersionFor(rdbType));
+  return out;
+}
+
+/** Returns true if the payload of entry `h` in this dialect lacks data of the value. */
+export function isLossyIn(ks: Keyspace, h: number, dialect: Dialect): boolean {
+  return writerAt(ks, h, dialect).isLossy();
+}
+
+/** Returns the RDB_TYPE that the payload of entry `h` has in this dialect. */
+export function rdbTypeIn(ks: Keyspace, h: number, dialect: Dialect): number {
+  return writerAt(ks, h, dialect).rdbType();
+}
+
+/** Returns true if bytes[start, end) is a payload of a known version, with the right checksum. */
+export function isPayload(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
+  return hasPayloadForm(bytes, start, end, minBodyBytes) && isWholePayload(bytes, start, end);
+}
+
+/** Returns true if bytes[start, end) is long enough for a payload, and of a known version. */
+export function hasPayloadForm(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
+  if (end - start < PAYLOAD_TAIL_BYTES + minBodyBytes) return false;
+  const version = payloadVersion(bytes, end);
+  return isKnownRdbVersion(version, isValkeyVersion(version));
+}
+
+/** Returns the RDB version of the payload that ends at `end`. */
+export function payloadVersion(bytes: Buffer, end: number): number {
+  return bytes.readUInt16LE(end - PAYLOAD_TAIL_BYTES);
+}
+
+/** Returns the RDB_TYPE of the payload's value. */
+export function payloadType(bytes: Buffer, start: number, end: number): number {
+  return rdbTypeOf(bytes[start], isValkeyVersion(payloadVersion(bytes, end)));
+}
+
+/** Returns true if the payload's checksum is right. */
+export function isWholePayload(bytes: Buffer, start: number, end: number): boolean {
+  crc.reset();
+  crc.update(bytes, start, end - 8);
+  return crc.equals(bytes, end - 8);
+}

@@ -1,0 +1,53 @@
+/** Errors for RDB data that may be sound but that Skein cannot read, with advice for the operator. */
+import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
+import { RDB_TYPE, VALKEY_FORM } from './rdb-types.ts';
+
+/** Thrown for RDB data of an unknown type, version or feature. `advice` tells the operator what to do. */
+export class UnknownRdbError extends DamagedRdbError {
+  /** What the operator can do: a sentence. */
+  readonly advice: string;
+  constructor(what: string, advice: string) {
+    super(what);
+    this.advice = advice;
+  }
+}
+
+/** Commands are compatible where file formats are not. */
+export const ADVICE_FOR_NEWER_FILES =
+  'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
+  'BGREWRITEAOF), then start Skein with its append-only files.';
+export const ADVICE_FOR_MODULES =
+  'Skein cannot load modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
+export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
+const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
+
+const MAX_KEY_SHOWN = 100;
+
+/** Throws the error for a value whose type is not known; the reader is at its start. `key` is its key, if known. */
+export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
+  const whose = key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`;
+  if (rdbType === RDB_TYPE.moduleValue)
+    throw new UnknownRdbError(
+      `a value of the module type ${moduleName(from.bigLength())}${whose}`,
+      ADVICE_FOR_FOREIGN_VALUES,
+    );
+  if (rdbType === RDB_TYPE.array)
+    throw new UnknownRdbError(`a value of the type array${whose}`, ADVICE_FOR_FOREIGN_VALUES);
+  const form = rdbType < VALKEY_FORM ? `${rdbType}` : `${rdbType - VALKEY_FORM} of Valkey`;
+  throw new UnknownRdbError(`values of form ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
+}
+
+const MODULE_NAME_BYTES = 9;
+const MODULE_NAME_CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
+
+/** Returns the id of a module type, which `moduleName` decodes. */
+export function moduleId(name: string, version: number): bigint {
+  const characters = [...name].reduce((id, one) => (id << 6n) | BigInt(MODULE_NAME_CHARACTERS.indexOf(one)), 0n);
+  return (characters << 10n) | BigInt(version);
+}
+
+/** Returns the name of a module type: nine characters of six bits, then ten bits of version. */
+export function moduleName(id: bigint): string {
+  const character = (i: number): string => MODULE_NAME_CHARACTERS[Number((id >> BigInt(58 - 6 * i)) & 63n)];
+  return Array.from({ length: MODULE_NAME_BYTES }, (_, i) => character(i)).join('');
+}

@@ -1,0 +1,107 @@
+/**
+ * Writes values as RDB, for DUMP, snapshots and effects. Reads the blocks through a view, so that it can write the present value or that
+ * of a snapshot; and in steps, so that a huge value does not hold the latch for long.
+ */
+
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import type { StructureWriter } from '../data-type.ts';
+import { dataTypeOf } from '../data-type-table.ts';
+import { type Dialect, OWN_DIALECT } from './dialects.ts';
+import { LARGE, TYPE_STRING } from '../entry.ts';
+import { RDB_TYPE, typeCodeOf } from './rdb-types.ts';
+import { ViewedEntry } from '../viewed-entry.ts';
+
+/** Writes one value at a time to `out`: call `entry`, `writeType` and `begin`, then `step` until it returns false. */
+export class RdbValueWriter extends ViewedEntry {
+  readonly out: RdbWriter;
+  /** The forms in which values are written. */
+  dialect: Dialect = OWN_DIALECT;
+  /** The writers, indexed by the id of their type. They are created on first use. */
+  private readonly writers: (StructureWriter | undefined)[] = [];
+  /** The writer of the current value, or null if `step` has nothing to write. */
+  private running: StructureWriter | null = null;
+
+  constructor(blocks: BlockView, out: RdbWriter) {
+    super(blocks);
+    this.out = out;
+  }
+
+  private get writer(): StructureWriter {
+    return (this.writers[this.type] ??= dataTypeOf(this.type).writer(this.blocks, this.out));
+  }
+
+  /** Returns the RDB_TYPE that `begin` will write. */
+  rdbType(): number {
+    return this.type === TYPE_STRING ? RDB_TYPE.string : this.writer.rdbType(this.word, this.encoding, this.dialect);
+  }
+
+  /** Returns true if the value has data that the dialect lacks, and that `begin` will leave out. */
+  isLossy(): boolean {
+    return this.type !== TYPE_STRING && this.writer.isLossy?.(this.word, this.encoding, this.dialect) === true;
+  }
+
+  /** Writes the number of the RDB_TYPE, and returns that type. */
+  writeType(): number {
+    const rdbType = this.rdbType();
+    this.out.byte(typeCodeOf(rdbType));
+    return rdbType;
+  }
+
+  /** Begins to write the value; `step` writes the rest. */
+  begin(): void {
+    this.running = null;
+    if (this.type === TYPE_STRING) return this.string();
+    const { writer } = this;
+    if (writer.begin(this.word, this.encoding, this.dialect)) this.running = writer;
+  }
+
+  /** Writes up to `budget` more elements. Returns true while there are more. */
+  step(budget: number): boolean {
+    if (this.running?.step(budget) === true) return true;
+    this.running = null;
+    return false;
+  }
+
+  // ---- long strings, which a snapshot writes without copying them
+
+  /** Registers of `pinString`. */
+  stringBuf!: Buffer;
+  stringStart = 0;
+  stringEnd = 0;
+  private pinnedBlock = 0;
+
+  /** Returns true if the value is a LARGE string of more than `bytes` bytes. */
+  isLongString(bytes: number): boolean {
+    return this.type === TYPE_STRING && (this.meta & LARGE) !== 0 && this.word > bytes;
+  }
+
+  /** Fills the registers with the bytes of the string, which do not change until `unpinString`. The latch must be held. */
+  pinString(arena: Arena, snapshot: CopyOnWriteStore): void {
+    const { blocks } = this;
+    const block = blocks.i32[(this.keyEnd + 3) >> 2];
+    this.pinnedBlock = 0;
+    if (snapshot.copyOf(block) === 0) {
+      arena.pin(block);
+      this.pinnedBlock = block;
+    }
+    blocks.open(block);
+    this.stringBuf = blocks.buf;
+    this.stringStart = blocks.byte;
+    this.stringEnd = blocks.byte + this.word;
+  }
+
+  /** Releases the block that `pinString` has pinned. It needs no latch. */
+  unpinString(arena: Arena): void {
+    if (this.pinnedBlock !== 0) arena.unpin(this.pinnedBlock);
+    this.pinnedBlock = 0;
+  }
+
+  private string(): void {
+    const { blocks, out } = this;
+    const start = this.openString();
+    out.string(blocks.buf, start, start + this.word);
+  }
+}

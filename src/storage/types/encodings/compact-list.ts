@@ -1,0 +1,679 @@
+/**
+ * A list of short strings and integers in one block. Its bytes are those of a listpack of Redis, so that RDB files and DUMP payloads
+ * contain it unchanged.
+ *
+ *   block:    | lead: bytes of the owner | gap | total bytes u32 | elements u16 | element | element | … | 0xff |
+ *   element:  encoding and data, then its length (1 to 5 bytes) for reading backwards                   compact-element.ts
+ *
+ * A list is the handle of its block. Methods that change it return the handle, which may be another one. Positions (`at`) are byte
+ * offsets from `total bytes`; 0 means none.
+ *
+ * Invariant 1: total bytes counts from its own word to the 0xff inclusive; the block may be longer.
+ * Invariant 2: a string that is the canonical text of a 64-bit integer is stored as an integer.
+ * Invariant 3: elements = 65535 means: that many or more, count them.
+ * Invariant 4: only lists with `hasGap` have a gap; the last word of the lead is its length.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { copyByView, LastView, MAX_VIEW_COPY, moveWithin } from '../../../../native-free-shm/bytes.ts';
+import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
+import {
+  backBytes,
+  EMPTY_COMPACT_BYTES,
+  elementBytes,
+  isShortText,
+  isSoundCompactList,
+  sameBytes,
+  writeShortText,
+} from './compact-element.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+const HEADER_BYTES = 6;
+const END = 0xff;
+const MANY = 65535;
+const MAX_LOOP_COPY = 24;
+
+const STRING_6 = 0x80;
+const STRING_12 = 0xe0;
+const STRING_32 = 0xf0;
+const INT_13 = 0xc0;
+const INT_16 = 0xf1;
+const INT_24 = 0xf2;
+const INT_32 = 0xf3;
+const INT_64 = 0xf4;
+/** The longest text of a 64-bit integer. */
+const MAX_INTEGER_TEXT = 20;
+/** Texts of the last integers that were read. */
+const TEXT_SLOTS = 8;
+const TEXT_SLOT_BYTES = 24;
+
+/** Reads and changes the compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a change. */
+export class CompactList {
+  readonly arena: Arena;
+  /** Bytes before the list in its block. */
+  readonly lead: number;
+  protected readonly hasGap: boolean;
+
+  // ---- registers of `read`
+  /** The element as text: vBuf[vStart, vEnd), valid until the list changes or 8 more integers were read. */
+  vBuf: Buffer;
+  vStart = 0;
+  vEnd = 0;
+  isInteger = false;
+  /** The value of an integer. Beyond ±2^53 it is rounded. */
+  value = Number.NaN;
+  /** The offset of the new element, set by `insert`, `append` and `replace`. */
+  writeOffset = 0;
+
+  // ---- registers of `measure`: the element to be written
+  private encoding = 0;
+  private dataBytes = 0;
+  private integer = Number.NaN;
+  private bigInteger = 0n;
+
+  private readonly texts = Buffer.alloc(TEXT_SLOTS * TEXT_SLOT_BYTES);
+  private readonly textView = new DataView(this.texts.buffer, this.texts.byteOffset, this.texts.length);
+  private textAt = 0;
+  private readonly sources = new LastView();
+
+  constructor(arena: Arena, lead = 0, hasGap = false) {
+    this.arena = arena;
+    this.lead = lead;
+    this.hasGap = hasGap;
+    this.vBuf = this.texts;
+  }
+
+  /** Creates an empty list with space for `bytes`. Its lead is undefined. */
+  create(bytes: number = EMPTY_COMPACT_BYTES): number {
+    const h = this.arena.allocate(this.lead + Math.max(bytes, EMPTY_COMPACT_BYTES));
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const base = this.firstBase(h);
+    view.setUint32(base, EMPTY_COMPACT_BYTES, true);
+    view.setUint16(base + 4, 0, true);
+    view.setUint8(base + HEADER_BYTES, END);
+    return h;
+  }
+
+  /** Creates a list from the bytes of one, which must be valid (`isSoundCompactList`). */
+  createFrom(bytes: Buffer, start: number, end: number): number {
+    const h = this.arena.allocate(this.lead + end - start);
+    bytes.copy(this.arena.buf[h >>> SEGMENT_SHIFT], this.firstBase(h), start, end);
+    return h;
+  }
+
+  /** Returns the byte position of the list in its segment's buffer. */
+  base(h: number): number {
+    const base = ((h & OFFSET_MASK) << 4) + this.lead;
+    return this.hasGap ? base + this.arena.i32[h >>> SEGMENT_SHIFT][(base >> 2) - 1] : base;
+  }
+
+  /** Removes the gap of a new block, and returns its `base`. */
+  private firstBase(h: number): number {
+    const base = ((h & OFFSET_MASK) << 4) + this.lead;
+    if (this.hasGap) this.arena.i32[h >>> SEGMENT_SHIFT][(base >> 2) - 1] = 0;
+    return base;
+  }
+
+  /** Returns the bytes of the block from `base` on. */
+  protected capacityFrom(h: number, base: number): number {
+    return this.arena.blockBytes(h) - (base - ((h & OFFSET_MASK) << 4));
+  }
+
+  /** Returns the bytes of the list without its lead. */
+  bytes(h: number): number {
+    return this.arena.view[h >>> SEGMENT_SHIFT].getUint32(this.base(h), true);
+  }
+
+  count(h: number): number {
+    const count = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(this.base(h) + 4, true);
+    if (count !== MANY) return count;
+    let elements = 0;
+    for (let at = this.first(h); at !== 0; at = this.next(h, at)) elements++;
+    return elements;
+  }
+
+  /** Returns the offset of the first element, or 0 if the list is empty. */
+  first(h: number): number {
+    return this.arena.u8[h >>> SEGMENT_SHIFT][this.base(h) + HEADER_BYTES] === END ? 0 : HEADER_BYTES;
+  }
+
+  last(h: number): number {
+    return this.before(h, this.bytes(h) - 1);
+  }
+
+  /** Returns the offset of the next element, or 0 if there is none. */
+  next(h: number, at: number): number {
+    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const base = this.base(h);
+    const after = at + elementBytes(u8, base + at);
+    return u8[base + after] === END ? 0 : after;
+  }
+
+  prev(h: number, at: number): number {
+    return this.before(h, at);
+  }
+
+  /** Returns the offset of the element that ends at `at`, or 0 if there is none. */
+  private before(h: number, at: number): number {
+    if (at === HEADER_BYTES) return 0;
+    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const end = this.base(h) + at - 1;
+    let length = 0;
+    for (let i = 0; ; i++) {
+      const byte = u8[end - i];
+      length += (byte & 127) * 2 ** (7 * i);
+      if ((byte & 128) === 0) break;
+    }
+    return at - length - backBytes(length);
+  }
+
+  /** Returns the offset of element `index`, counted from the end if negative, or 0 if there is none. */
+  seek(h: number, index: number): number {
+    const count = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(this.base(h) + 4, true);
+    if (count !== MANY) {
+      if (index >= count || index < -count) return 0;
+      if (index >= 0 && index > count >> 1) index -= count;
+      else if (index < 0 && -index > (count >> 1) + 1) index += count;
+    }
+    let at: number;
+    if (index >= 0) {
+      at = this.first(h);
+      while (index-- > 0 && at !== 0) at = this.next(h, at);
+    } else {
+      at = this.last(h);
+      while (++index < 0 && at !== 0) at = this.prev(h, at);
+    }
+    return at;
+  }
+
+  /** Fills the registers with the element at `at`. */
+  read(h: number, at: number): void {
+    const segment = h >>> SEGMENT_SHIFT;
+    const u8 = this.arena.u8[segment];
+    const p = this.base(h) + at;
+    const first = u8[p];
+    if (first < 0x80) return this.readInteger(first);
+    if (first < 0xc0) return this.readString(segment, p + 1, first & 63);
+    if (first < 0xe0) return this.readInteger(((((first & 31) << 8) | u8[p + 1] | 0) << 19) >> 19);
+    if (first < 0xf0) return this.readString(segment, p + 2, ((first & 15) << 8) | u8[p + 1]);
+    const view = this.arena.view[segment];
+    switch (first) {
+      case STRING_32:
+        return this.readString(segment, p + 5, view.getUint32(p + 1, true));
+      case INT_16:
+        return this.readInteger(view.getInt16(p + 1, true));
+      case INT_24:
+        return this.readInteger(view.getUint16(p + 1, true) | (view.getInt8(p + 3) << 16) | 0);
+      case INT_32:
+        return this.readInteger(view.getInt32(p + 1, true));
+      case INT_64:
+        return this.readBig(view.getBigInt64(p + 1, true));
+    }
+    throw new Error(`compact list: invalid first byte ${first}`);
+  }
+
+  private readString(segment: number, start: number, length: number): void {
+    this.isInteger = false;
+    this.vBuf = this.arena.buf[segment];
+    this.vStart = start;
+    this.vEnd = start + length;
+  }
+
+  private readInteger(value: number): void {
+    this.isInteger = true;
+    this.value = value;
+    const start = this.textSlot();
+    this.vEnd = writeInteger(this.texts, start, value);
+  }
+
+  private readBig(big: bigint): void {
+    const value = Number(big);
+    if (Number.isSafeInteger(value)) return this.readInteger(value);
+    this.isInteger = true;
+    this.value = value;
+    const start = this.textSlot();
+    this.vEnd = start + this.texts.write(big.toString(), start, 'latin1');
+  }
+
+  private textSlot(): number {
+    this.textAt = this.textAt === (TEXT_SLOTS - 1) * TEXT_SLOT_BYTES ? 0 : this.textAt + TEXT_SLOT_BYTES;
+    this.vBuf = this.texts;
+    this.vStart = this.textAt;
+    return this.textAt;
+  }
+
+  /** The DataView of the last element read (vBuf), for replies. */
+  get vView(): DataView {
+    return this.isInteger ? this.textView : this.viewOf();
+  }
+
+  private viewOf(): DataView {
+    for (let i = 0; i < this.arena.buf.length; i++) if (this.arena.buf[i] === this.vBuf) return this.arena.view[i];
+    return this.textView;
+  }
+
+  /** Returns true if the element at `at` equals bytes[start, end). Overwrites the registers of `read`. */
+  equals(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
+    this.read(h, at);
+    const length = end - start;
+    if (this.vEnd - this.vStart !== length) return false;
+    return sameBytes(this.vBuf, this.vStart, bytes, start, length);
+  }
+
+  /** Returns the offset of the first element from `at` on that equals bytes[start, end), or 0. Skips `skip` elements after each (1 for pairs). */
+  find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
+    if (at === 0) return 0;
+    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const base = this.base(h);
+    this.measure(bytes, start, end);
+    const encoding = this.encoding;
+    const length = end - start;
+    // Equal elements have equal first bytes, and most others do not.
+    const firstByte = this.firstByte();
+    let p = base + at;
+    for (;;) {
+      if (u8[p] === END) return 0;
+      if (u8[p] === firstByte && this.sameElement(h, u8, p, encoding, bytes, start, length)) return p - base;
+      p += elementBytes(u8, p);
+      for (let i = skip; i > 0 && u8[p] !== END; i--) p += elementBytes(u8, p);
+    }
+  }
+
+  /** Searches all pairs like `find`, but tries offset `near` first: if fields are set in their order, each is found at once. */
+  findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
+    if (near !== 0) {
+      this.measure(bytes, start, end);
+      const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+      const p = this.base(h) + near;
+      if (u8[p] === this.firstByte() && this.sameElement(h, u8, p, this.encoding, bytes, start, end - start))
+        return near;
+    }
+    return this.find(h, this.first(h), bytes, start, end, 1);
+  }
+
+  private firstByte(): number {
+    switch (this.encoding) {
+      case 0:
+        return this.integer;
+      case STRING_6:
+        return STRING_6 | this.dataBytes;
+      case INT_13:
+        return INT_13 | ((this.integer & 0x1fff) >> 8);
+      case STRING_12:
+        return STRING_12 | (this.dataBytes >> 8);
+    }
+    return this.encoding;
+  }
+
+  private sameElement(
+    h: number,
+    u8: Uint8Array,
+    p: number,
+    encoding: number,
+    bytes: Buffer,
+    start: number,
+    length: number,
+  ): boolean {
+    switch (encoding) {
+      case 0:
+        return true;
+      case STRING_6:
+        return sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 1, bytes, start, length);
+      case STRING_12:
+        return u8[p + 1] === (length & 255) && sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 2, bytes, start, length);
+      case STRING_32:
+        return (
+          this.arena.view[h >>> SEGMENT_SHIFT].getUint32(p + 1, true) === length &&
+          sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 5, bytes, start, length)
+        );
+      case INT_13:
+        return u8[p + 1] === (this.integer & 255);
+      case INT_64:
+        return this.arena.view[h >>> SEGMENT_SHIFT].getBigInt64(p + 1, true) === this.bigInteger;
+    }
+    // The integer has 16, 24 or 32 bits.
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    if (encoding === INT_16) return view.getInt16(p + 1, true) === this.integer;
+    if (encoding === INT_32) return view.getInt32(p + 1, true) === this.integer;
+    return (view.getUint16(p + 1, true) | (view.getInt8(p + 3) << 16) | 0) === this.integer;
+  }
+
+  /** Returns the size that an element with these bytes needs in a list. */
+  elementBytes(bytes: Buffer, start: number, end: number): number {
+    return this.measure(bytes, start, end);
+  }
+
+  /** Inserts bytes[start, end), which must not be in this list, before offset `at`, or at the end if that is 0. Returns the list. */
+  insert(h: number, at: number, bytes: Buffer, start: number, end: number): number {
+    if (this.insertShort(h, at, bytes, start, end)) return h;
+    const size = this.measure(bytes, start, end);
+    h = this.open(h, at, size);
+    this.writeElement(h, bytes, start, end);
+    this.changeCount(h, 1);
+    return h;
+  }
+
+  /** Inserts a short string if the block has space for it: the fast path of `insert`. Returns false if it did nothing. */
+  private insertShort(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
+    if (!isShortText(bytes, start, end)) return false;
+    const length = end - start;
+    const arena = this.arena;
+    const view = arena.view[h >>> SEGMENT_SHIFT];
+    const base = this.base(h);
+    const total = view.getUint32(base, true);
+    if (total + length + 2 > this.capacityFrom(h, base)) return false;
+    if (at === 0) at = total - 1;
+    this.writeOffset = at;
+    const p = base + at;
+    const behind = p + length + 2;
+    arena.willChange(h);
+    if (at === total - 1) view.setUint8(behind, END);
+    else moveWithin(arena.buf[h >>> SEGMENT_SHIFT], behind, p, base + total);
+    view.setUint32(base, total + length + 2, true);
+    writeShortText(view, p, bytes, start, end);
+    const count = view.getUint16(base + 4, true);
+    if (count !== MANY) view.setUint16(base + 4, count + 1, true);
+    return true;
+  }
+
+  append(h: number, bytes: Buffer, start: number, end: number): number {
+    return this.insert(h, 0, bytes, start, end);
+  }
+
+  prepend(h: number, bytes: Buffer, start: number, end: number): number {
+    return this.insert(h, HEADER_BYTES, bytes, start, end);
+  }
+
+  /** Inserts an integer (within ±2^53) before offset `at`, or at the end if that is 0. Returns the list. */
+  insertInteger(h: number, at: number, value: number): number {
+    const size = this.measureInteger(value);
+    h = this.open(h, at, size);
+    this.writeElement(h, this.texts, 0, 0);
+    this.changeCount(h, 1);
+    return h;
+  }
+
+  /** Replaces the element at `at` by bytes[start, end), which must not be in this list. Returns the list. */
+  replace(h: number, at: number, bytes: Buffer, start: number, end: number): number {
+    const size = this.measure(bytes, start, end);
+    return this.exchange(h, at, size, bytes, start, end);
+  }
+
+  /** Replaces the element at `at` by an integer within ±2^53. Returns the list. */
+  replaceInteger(h: number, at: number, value: number): number {
+    const size = this.measureInteger(value);
+    return this.exchange(h, at, size, this.texts, 0, 0);
+  }
+
+  private exchange(h: number, at: number, size: number, bytes: Buffer, start: number, end: number): number {
+    const old = elementBytes(this.arena.u8[h >>> SEGMENT_SHIFT], this.base(h) + at);
+    if (size > old) {
+      h = this.open(h, at, size - old);
+    } else {
+      this.arena.willChange(h);
+      if (size < old) this.close(h, at, old - size);
+      this.writeOffset = at;
+    }
+    this.writeElement(h, bytes, start, end);
+    return h;
+  }
+
+  /** Removes up to `count` elements from offset `at` on. Returns the list; `at` is then the offset of the next element, unless `atEnd`. */
+  remove(h: number, at: number, count = 1): number {
+    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const base = this.base(h);
+    let p = base + at;
+    let removed = 0;
+    while (removed < count && u8[p] !== END) {
+      p += elementBytes(u8, p);
+      removed++;
+    }
+    if (removed === 0) return h;
+    const many = this.arena.view[h >>> SEGMENT_SHIFT].getUint16(base + 4, true) === MANY;
+    this.arena.willChange(h);
+    this.close(h, at, p - base - at);
+    if (many) this.recount(h);
+    else this.changeCount(h, -removed);
+    return this.shrunk(h);
+  }
+
+  /** Returns true if `at` is the end of the list. */
+  atEnd(h: number, at: number): boolean {
+    return this.arena.u8[h >>> SEGMENT_SHIFT][this.base(h) + at] === END;
+  }
+
+  /** Makes space for `size` bytes at `at` (0 means the end), in a new block if necessary. Returns the list. */
+  protected open(h: number, at: number, size: number): number {
+    const arena = this.arena;
+    const base = this.base(h);
+    const total = arena.view[h >>> SEGMENT_SHIFT].getUint32(base, true);
+    if (at === 0) at = total - 1;
+    this.writeOffset = at;
+    if (total + size <= this.capacityFrom(h, base)) {
+      arena.willChange(h);
+      moveWithin(arena.buf[h >>> SEGMENT_SHIFT], base + at + size, base + at, base + total);
+      arena.view[h >>> SEGMENT_SHIFT].setUint32(base, total + size, true);
+      return h;
+    }
+    const next = arena.allocate(this.lead + total + size);
+    this.copyLead(h, next);
+    const nextBase = this.firstBase(next);
+    const from = arena.buf[h >>> SEGMENT_SHIFT];
+    const to = arena.buf[next >>> SEGMENT_SHIFT];
+    from.copy(to, nextBase, base, base + at);
+    from.copy(to, nextBase + at + size, base + at, base + total);
+    arena.view[next >>> SEGMENT_SHIFT].setUint32(nextBase, total + size, true);
+    arena.release(h);
+    return next;
+  }
+
+  private copyLead(from: number, to: number): void {
+    const source = this.arena.i32[from >>> SEGMENT_SHIFT];
+    const target = this.arena.i32[to >>> SEGMENT_SHIFT];
+    for (let i = 0; i < this.lead >> 2; i++)
+      target[((to & OFFSET_MASK) << 2) + i] = source[((from & OFFSET_MASK) << 2) + i];
+  }
+
+  /** Removes `size` bytes at `at`; the caller has called willChange. */
+  private close(h: number, at: number, size: number): void {
+    const base = this.base(h);
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const total = view.getUint32(base, true);
+    moveWithin(this.arena.buf[h >>> SEGMENT_SHIFT], base + at, base + at + size, base + total);
+    view.setUint32(base, total - size, true);
+  }
+
+  /** Moves a list to a shorter block if this one is much too long. */
+  protected shrunk(h: number): number {
+    return (this.lead + this.bytes(h)) * 2 + 64 > this.arena.blockBytes(h) ? h : this.cut(h);
+  }
+
+  /** Moves a list to a block of its length, if there is memory for it. Returns the list. */
+  cut(h: number): number {
+    const arena = this.arena;
+    const bytes = this.lead + this.bytes(h);
+    if (!arena.reserve(bytes)) return h;
+    const next = arena.allocate(bytes);
+    const start = this.base(h);
+    this.copyLead(h, next);
+    arena.buf[h >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], this.firstBase(next), start, start + bytes - this.lead);
+    arena.release(h);
+    return next;
+  }
+
+  protected changeCount(h: number, change: number): void {
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const at = this.base(h) + 4;
+    const count = view.getUint16(at, true);
+    if (count !== MANY) view.setUint16(at, Math.min(count + change, MANY), true);
+  }
+
+  protected recount(h: number): void {
+    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+    const base = this.base(h);
+    let count = 0;
+    for (let p = base + HEADER_BYTES; u8[p] !== END && count < MANY; p += elementBytes(u8, p)) count++;
+    this.arena.view[h >>> SEGMENT_SHIFT].setUint16(base + 4, count, true);
+  }
+
+  /** Chooses the encoding of an element to be written; returns the bytes of the whole element. */
+  protected measure(bytes: Buffer, start: number, end: number): number {
+    const length = end - start;
+    if (length > 0 && length <= MAX_INTEGER_TEXT) {
+      const value = parseInteger(bytes, start, end);
+      if (!Number.isNaN(value)) return this.measureInteger(value);
+      if (length > 15) {
+        const big = parseInt64(bytes, start, end);
+        if (big !== null) {
+          this.encoding = INT_64;
+          this.bigInteger = big;
+          return 10;
+        }
+      }
+    }
+    this.dataBytes = length;
+    this.encoding = length < 64 ? STRING_6 : length < 4096 ? STRING_12 : STRING_32;
+    const size = length + (length < 64 ? 1 : length < 4096 ? 2 : 5);
+    return size + backBytes(size);
+  }
+
+  protected measureInteger(value: number): number {
+    this.integer = value;
+    if (value >= 0 && value < 128) {
+      this.encoding = 0;
+      return 2;
+    }
+    if (value >= -4096 && value < 4096) {
+      this.encoding = INT_13;
+      return 3;
+    }
+    if (value >= -32768 && value < 32768) {
+      this.encoding = INT_16;
+      return 4;
+    }
+    if (value >= -8388608 && value < 8388608) {
+      this.encoding = INT_24;
+      return 5;
+    }
+    if (value >= -2147483648 && value < 2147483648) {
+      this.encoding = INT_32;
+      return 6;
+    }
+    this.encoding = INT_64;
+    this.bigInteger = BigInt(value);
+    return 10;
+  }
+
+  /** Writes the measured element at `writeOffset`. */
+  protected writeElement(h: number, bytes: Buffer, start: number, end: number): void {
+    const segment = h >>> SEGMENT_SHIFT;
+    const view = this.arena.view[segment];
+    const p = this.base(h) + this.writeOffset;
+    const value = this.integer;
+    switch (this.encoding) {
+      case 0:
+        view.setUint16(p, value | 0x100, true);
+        return;
+      case INT_13:
+        view.setUint8(p, INT_13 | ((value & 0x1fff) >> 8));
+        view.setUint8(p + 1, value & 255);
+        view.setUint8(p + 2, 2);
+        return;
+      case INT_16:
+        view.setUint8(p, INT_16);
+        view.setInt16(p + 1, value, true);
+        view.setUint8(p + 3, 3);
+        return;
+      case INT_24:
+        view.setUint8(p, INT_24);
+        view.setInt16(p + 1, value, true);
+        view.setUint8(p + 3, (value >> 16) & 255);
+        view.setUint8(p + 4, 4);
+        return;
+      case INT_32:
+        view.setUint8(p, INT_32);
+        view.setInt32(p + 1, value, true);
+        view.setUint8(p + 5, 5);
+        return;
+      case INT_64:
+        view.setUint8(p, INT_64);
+        view.setBigInt64(p + 1, this.bigInteger, true);
+        view.setUint8(p + 9, 9);
+        return;
+    }
+    this.writeString(segment, p, bytes, start, end);
+  }
+
+  private writeString(segment: number, p: number, bytes: Buffer, start: number, end: number): void {
+    const buf = this.arena.buf[segment];
+    const length = end - start;
+    let data = p + 1;
+    if (this.encoding === STRING_6) {
+      buf[p] = STRING_6 | length;
+    } else if (this.encoding === STRING_12) {
+      buf[p] = STRING_12 | (length >> 8);
+      buf[p + 1] = length & 255;
+      data = p + 2;
+    } else {
+      buf[p] = STRING_32;
+      buf.writeUInt32LE(length, p + 1);
+      data = p + 5;
+    }
+    if (length > MAX_VIEW_COPY) bytes.copy(buf, data, start, end);
+    else if (length > MAX_LOOP_COPY) copyByView(this.arena.view[segment], data, this.sources.of(bytes), start, length);
+    else for (let i = 0; i < length; i++) buf[data + i] = bytes[start + i];
+    const size = data + length - p;
+    const back = backBytes(size);
+    let at = data + length + back - 1;
+    let rest = size;
+    buf[data + length] = 0;
+    for (let i = 0; i < back; i++) {
+      buf[at--] = (rest & 127) | (i === back - 1 ? 0 : 128);
+      rest = Math.floor(rest / 128);
+    }
+  }
+
+  /** Returns the size of the element at `at`. */
+  sizeAt(h: number, at: number): number {
+    return elementBytes(this.arena.u8[h >>> SEGMENT_SHIFT], this.base(h) + at);
+  }
+
+  /**
+   * Moves the elements from offset `at` on to a new list, whose handle is in `writeOffset` then and whose lead is undefined. Returns the old
+   * list. `at` must be neither 0 nor the first offset.
+   */
+  split(h: number, at: number): number {
+    const arena = this.arena;
+    const total = this.bytes(h);
+    const tail = this.create(HEADER_BYTES + total - at);
+    const base = this.base(h);
+    arena.buf[h >>> SEGMENT_SHIFT].copy(arena.buf[tail >>> SEGMENT_SHIFT], this.base(tail) + HEADER_BYTES, base + at, base + total);
+    arena.view[tail >>> SEGMENT_SHIFT].setUint32(this.base(tail), HEADER_BYTES + total - at, true);
+    this.recount(tail);
+    arena.willChange(h);
+    arena.u8[h >>> SEGMENT_SHIFT][base + at] = END;
+    arena.view[h >>> SEGMENT_SHIFT].setUint32(base, at + 1, true);
+    this.recount(h);
+    const head = this.shrunk(h);
+    this.writeOffset = tail;
+    return head;
+  }
+
+  /** Appends all elements of `other` to `h`, without changing `other`. Returns `h`. */
+  concatenate(h: number, other: number): number {
+    const arena = this.arena;
+    const body = this.bytes(other) - EMPTY_COMPACT_BYTES;
+    h = this.open(h, 0, body);
+    const from = this.base(other) + HEADER_BYTES;
+    arena.buf[other >>> SEGMENT_SHIFT].copy(arena.buf[h >>> SEGMENT_SHIFT], this.base(h) + this.writeOffset, from, from + body);
+    this.recount(h);
+    return h;
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(h: number): void {
+    const bytes = this.bytes(h);
+    if (bytes > this.capacityFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
+    const base = this.base(h);
+    if (!isSoundCompactList(this.arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes)) throw new Error('compact list: damaged');
+  }
+}

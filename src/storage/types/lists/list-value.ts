@@ -1,0 +1,297 @@
+/**
+ * The lists of one shard.
+ *
+ *   encoding 0, "listpack"   root = a compact list, up to the limit of list-max-listpack-size
+ *   encoding 1, "quicklist"  root of a chain of compact lists                                          quick-list.ts
+ *
+ * One list is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding, which the caller
+ * stores in the entry. The cursor is at one element: `node` (its compact list) and `at`. A change makes it invalid, unless the method
+ * says otherwise.
+ *
+ * Invariant 1: as in Redis, encoding 0 changes to 1 before the list exceeds the limit (`expect`), and 1 to 0 after a change that leaves a
+ *              single node with half the limit or less (`settle`).
+ * Invariant 2: an empty list exists only within the command that created or emptied it.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { CompactList } from '../encodings/compact-list.ts';
+import { ElementReader } from '../encodings/element-reader.ts';
+import { QuickList } from './quick-list.ts';
+import type { SizeLimits } from '../size-limits.ts';
+import type { ValueKind } from '../value-kind.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
+
+const COMPACT = 0;
+const QUICK = 1;
+const EMPTY_BYTES = 7;
+/** The maximum bytes that a short element may need: a node of its own. */
+const NODE_BYTES = 48;
+/** The maximum bytes that a change needs besides the new elements: to split, copy and merge nodes. */
+const CHANGE_BYTES = 512 * 1024;
+/** A new list is moved to a shorter block if its block is longer than this many times its bytes. */
+const NEW_LIST_SLACK = 1.2;
+/** The offset of the first element of a compact list. */
+const FIRST_OFFSET = 6;
+
+/** Reads and changes the lists of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding` after a change. */
+export class Lists implements ValueKind {
+  readonly compact: CompactList;
+  readonly quick: QuickList;
+  /** A reader for many elements in a row. */
+  readonly reader: ElementReader;
+  /** The open list. */
+  root = 0;
+  encoding: number = COMPACT;
+  /** The object that reads `node` in the encoding of the open list. */
+  list: CompactList;
+  /** The cursor. */
+  node = 0;
+  at = 0;
+  private readonly arena: Arena;
+
+  constructor(arena: Arena, limits: SizeLimits) {
+    this.arena = arena;
+    this.compact = new CompactList(arena);
+    this.quick = new QuickList(arena, limits);
+    this.reader = new ElementReader(arena);
+    this.list = this.compact;
+  }
+
+  // ---- ValueKind
+
+  encodingName(encoding: number): string {
+    return encoding === COMPACT ? 'listpack' : 'quicklist';
+  }
+
+  count(root: number, encoding: number): number {
+    return encoding === COMPACT ? this.compact.count(root) : this.quick.count(root);
+  }
+
+  freeEffort(root: number, encoding: number): number {
+    return encoding === COMPACT ? 1 : this.quick.nodeCount(root) + 1;
+  }
+
+  releaseStep(root: number, encoding: number, budget: number): boolean {
+    if (encoding !== COMPACT) return this.quick.releaseStep(root, budget);
+    this.arena.release(root);
+    return false;
+  }
+
+  memoryBytes(root: number, encoding: number, samples: number): number {
+    return encoding === COMPACT ? this.arena.blockBytes(root) : this.quick.bytes(root, samples);
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(root: number, encoding: number): void {
+    if (encoding === COMPACT) this.compact.check(root);
+    else this.quick.check(root);
+  }
+
+  // ---- the open list
+
+  open(root: number, encoding: number): void {
+    this.root = root;
+    this.encoding = encoding;
+    this.list = encoding === COMPACT ? this.compact : this.quick.nodes;
+  }
+
+  /** Opens a new, empty list for elements of `bytes` bytes in all. `listBytes` is the sum of `elementBytes`. */
+  create(elements: number, bytes: number, listBytes: number): void {
+    if (this.quick.exceeds(EMPTY_BYTES + bytes, elements)) this.open(this.quick.create(), QUICK);
+    else this.open(this.compact.create(EMPTY_BYTES + listBytes), COMPACT);
+  }
+
+  length(): number {
+    return this.encoding === COMPACT ? this.compact.count(this.root) : this.quick.count(this.root);
+  }
+
+  /** Returns the maximum bytes that pushing elements of `bytes` bytes in all may allocate, including a change of encoding. */
+  growthBytes(elements: number, bytes: number): number {
+    return bytes * 2 + elements * NODE_BYTES + CHANGE_BYTES;
+  }
+
+  /** Frees memory that `create` reserved for the elements and that integers did not need. Call it after a new list has all its elements. */
+  cutNew(): void {
+    const { root, compact } = this;
+    if (this.encoding !== COMPACT || compact.bytes(root) * NEW_LIST_SLACK > this.arena.blockBytes(root)) return;
+    this.root = compact.cut(root);
+  }
+
+  /** Returns the bytes that an element needs in a compact list. */
+  elementBytes(buf: Buffer, start: number, end: number): number {
+    return this.compact.elementBytes(buf, start, end);
+  }
+
+  /** Changes the encoding if adding elements of `bytes` bytes in all would exceed the limit. Call it before adding them. */
+  expect(elements: number, bytes: number): void {
+    if (this.encoding !== COMPACT) return;
+    const { compact, root } = this;
+    if (!this.quick.exceeds(compact.bytes(root) + bytes, compact.count(root) + elements)) return;
+    const chain = this.quick.create();
+    const start = compact.base(root);
+    if (compact.first(root) !== 0)
+      this.quick.appendNode(chain, this.arena.buf[root >>> SEGMENT_SHIFT], start, start + compact.bytes(root));
+    this.arena.release(root);
+    this.open(chain, QUICK);
+  }
+
+  /** Changes the encoding back if the list is small enough. Call it after elements were removed or became shorter. */
+  settle(): void {
+    if (this.encoding === COMPACT) return;
+    const { quick, root } = this;
+    if (quick.nodeCount(root) !== 1) return;
+    const node = quick.first(root);
+    const bytes = quick.nodes.bytes(node);
+    if (!quick.isHalfFilled(bytes, quick.nodes.count(node))) return;
+    this.becomeCompact();
+  }
+
+  /** Works like `settle`, for a list from a file or payload: the whole limit applies, not half of it. */
+  settleLoaded(): void {
+    const { quick, root } = this;
+    if (this.encoding === COMPACT || quick.nodeCount(root) !== 1) return;
+    const node = quick.first(root);
+    if (!quick.exceeds(quick.nodes.bytes(node), quick.nodes.count(node))) this.becomeCompact();
+  }
+
+  private becomeCompact(): void {
+    const { quick, root, arena } = this;
+    const node = quick.first(root);
+    const bytes = quick.nodes.bytes(node);
+    // Normally there is space, as the node is freed below.
+    if (!arena.reserve(bytes)) return;
+    const start = quick.nodes.base(node);
+    const list = this.compact.createFrom(arena.buf[node >>> SEGMENT_SHIFT], start, start + bytes);
+    quick.releaseStep(root, 1);
+    this.open(list, COMPACT);
+  }
+
+  push(atFront: boolean, buf: Buffer, start: number, end: number): void {
+    if (this.encoding !== COMPACT) this.quick.push(this.root, atFront, buf, start, end);
+    else if (atFront) this.root = this.compact.prepend(this.root, buf, start, end);
+    else this.root = this.compact.append(this.root, buf, start, end);
+  }
+
+  /** Removes `count` elements from `index` on, which must exist. */
+  removeRange(index: number, count: number): void {
+    if (this.encoding !== COMPACT) this.quick.removeRange(this.root, index, count);
+    else if (count > 0) this.root = this.compact.remove(this.root, this.compact.seek(this.root, index), count);
+  }
+
+  /** Works like `removeRange`, but does not free many elements at once. Returns the root of a quicklist with them for the caller to drop, or 0. */
+  cutRange(index: number, count: number): number {
+    if (this.encoding !== COMPACT) return this.quick.cutRange(this.root, index, count);
+    this.removeRange(index, count);
+    return 0;
+  }
+
+  // ---- the cursor
+
+  /** Moves the cursor to element `index`, from the end if negative. Returns false if there is none. */
+  seek(index: number): boolean {
+    if (this.encoding === COMPACT) {
+      this.node = this.root;
+      this.at = this.compact.seek(this.root, index);
+      return this.at !== 0;
+    }
+    const count = this.quick.count(this.root);
+    if (index < 0) index += count;
+    if (index < 0 || index >= count) return false;
+    this.quick.seek(this.root, index);
+    this.node = this.quick.node;
+    this.at = this.quick.at;
+    return true;
+  }
+
+  /** Moves the cursor to the next element. Returns false if there is none. */
+  next(): boolean {
+    this.at = this.list.next(this.node, this.at);
+    return this.at !== 0 || this.nextNode();
+  }
+
+  /** Moves the cursor to the first element of the next node. Returns false if there is none. */
+  nextNode(): boolean {
+    if (this.encoding === COMPACT) return false;
+    this.node = this.quick.next(this.node);
+    this.at = FIRST_OFFSET;
+    return this.node !== 0;
+  }
+
+  prev(): boolean {
+    this.at = this.list.prev(this.node, this.at);
+    if (this.at !== 0) return true;
+    if (this.encoding === COMPACT) return false;
+    this.node = this.quick.prev(this.node);
+    if (this.node === 0) return false;
+    this.at = this.list.last(this.node);
+    return true;
+  }
+
+  /** Loads the element at the cursor into the registers of `list` (vBuf, vStart, vEnd …). */
+  load(): void {
+    this.list.read(this.node, this.at);
+  }
+
+  equals(buf: Buffer, start: number, end: number): boolean {
+    return this.list.equals(this.node, this.at, buf, start, end);
+  }
+
+  /** Moves the cursor to the first element from here on that equals buf[start, end). Returns false if there is none. */
+  find(buf: Buffer, start: number, end: number): boolean {
+    for (;;) {
+      const at = this.list.find(this.node, this.at, buf, start, end, 0);
+      if (at !== 0) {
+        this.at = at;
+        return true;
+      }
+      if (!this.nextNode()) return false;
+    }
+  }
+
+  /** Inserts after or before the element at the cursor. The bytes must not be in this list. */
+  insert(after: boolean, buf: Buffer, start: number, end: number): void {
+    const { node, at, compact } = this;
+    if (this.encoding === COMPACT)
+      this.root = compact.insert(node, after ? compact.next(node, at) : at, buf, start, end);
+    else this.quick.insert(this.root, node, at, after, buf, start, end);
+  }
+
+  /** Replaces the element at the cursor. The bytes must not be in this list. */
+  replace(buf: Buffer, start: number, end: number): void {
+    if (this.encoding === COMPACT) this.root = this.compact.replace(this.node, this.at, buf, start, end);
+    else this.quick.replace(this.root, this.node, this.at, buf, start, end);
+  }
+
+  /** Removes the element at the cursor and moves the cursor to the next one. Returns false if there is none. */
+  remove(): boolean {
+    const { compact, quick } = this;
+    if (this.encoding === COMPACT) {
+      this.node = this.root = compact.remove(this.node, this.at);
+      return !compact.atEnd(this.root, this.at);
+    }
+    quick.removeAt(this.root, this.node, this.at, 1);
+    this.node = quick.node;
+    this.at = quick.at;
+    return this.node !== 0;
+  }
+
+  /** Removes the element at the cursor and moves the cursor to the previous one. Returns false if there is none. */
+  removeBackwards(): boolean {
+    const { node, at, list } = this;
+    const isLastOfNode = list.next(node, at) === 0;
+    const isThere = this.prev();
+    const before = this.node;
+    const beforeAt = this.at;
+    this.node = node;
+    this.at = at;
+    const isBehind = this.remove();
+    if (!isThere) return false;
+    // The previous element keeps its offset. Its node may have another handle, if the removed element was in it.
+    if (before !== node) this.node = before;
+    else if (this.encoding !== COMPACT && isLastOfNode)
+      this.node = isBehind ? this.quick.prev(this.node) : this.quick.last(this.root);
+    this.at = beforeAt;
+    return true;
+  }
+}

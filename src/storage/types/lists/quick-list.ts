@@ -1,0 +1,495 @@
+/**
+ * Long lists: a chain of compact lists.
+ *
+ *   root (32 bytes):  | first node | last node | elements | nodes | bookmark |
+ *   node:             | previous node, 0 = none | next node, 0 = none | … | compact list |              list-nodes.ts
+ *
+ * A list is the handle of its root, which only defragmentation changes. A *position* is a node and an offset in its compact list. Methods that seek or
+ * change leave one in `node` and `at`; all other positions are invalid after a change.
+ *
+ * Invariant 1: no node is empty; a root without nodes exists only within the command that created or emptied it.
+ * Invariant 2: a node grows only within the limits of the settings; an element that exceeds them has a node of its own.
+ * Invariant 3: when a node gets another handle, `moved` updates its root and neighbours.
+ * Invariant 4: the bookmark is 0 or a node of the chain. Defragmentation continues there, because it could not seek in a short step.
+ */
+
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
+import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
+import type { SizeLimits } from '../size-limits.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+const ROOT_BYTES = 32;
+const FIRST = 0;
+const LAST = 1;
+const ELEMENTS = 2;
+const NODES = 3;
+const BOOKMARK = 4;
+const PREV = LIST_NODE.prev;
+const NEXT = LIST_NODE.next;
+const NODE_LEAD_BYTES = LIST_NODE_LEAD_BYTES;
+/** A removed range with at least this many nodes is detached and freed in steps. Fewer nodes are freed at once. */
+const DETACHED_NODES = 64;
+/** The words of the root, for code that reads the blocks directly. */
+export const QUICK_ROOT = { first: FIRST, nodes: NODES } as const;
+/** The offset of the first element of a compact list. */
+const FIRST_OFFSET = 6;
+/** The maximum bytes of a node, indexed by the negated list-max-listpack-size. */
+const BYTES_BY_LIMIT = [0, 4096, 8192, 16384, 32768, 65536];
+/** The maximum bytes of a node if the setting limits its elements. */
+const SAFE_BYTES = 8192;
+const MAX_LIMIT_ELEMENTS = 32767;
+
+/** Returns the maximum bytes of a node. */
+function limitBytes(limit: number): number {
+  return limit < 0 ? BYTES_BY_LIMIT[Math.min(-limit, 5)] : SAFE_BYTES;
+}
+
+/** Returns the maximum number of elements of a node. */
+function limitElements(limit: number): number {
+  return limit < 0 ? Number.POSITIVE_INFINITY : Math.max(1, Math.min(limit, MAX_LIMIT_ELEMENTS));
+}
+
+/** Returns the maximum bytes that an element needs in a compact list besides its data. */
+export function elementOverhead(bytes: number): number {
+  return bytes < 64 ? 2 : bytes < 4096 ? 4 : 10;
+}
+
+/** Works on any long list of one arena, under the shard's latch. It has one position for all of them. */
+export class QuickList {
+  readonly nodes: ListNodes;
+  /** The position that the last seek or change left. */
+  node = 0;
+  at = 0;
+  /** The numbers of elements and nodes before the node that `seekNode` found. */
+  private before = 0;
+  private ordinal = 0;
+  private readonly arena: Arena;
+  private readonly limits: SizeLimits;
+
+  constructor(arena: Arena, limits: SizeLimits) {
+    this.arena = arena;
+    this.limits = limits;
+    this.nodes = new ListNodes(arena);
+  }
+
+  create(): number {
+    return this.arena.allocateZeroed(ROOT_BYTES);
+  }
+
+  count(root: number): number {
+    return this.word(root, ELEMENTS);
+  }
+
+  nodeCount(root: number): number {
+    return this.word(root, NODES);
+  }
+
+  first(root: number): number {
+    return this.word(root, FIRST);
+  }
+
+  last(root: number): number {
+    return this.word(root, LAST);
+  }
+
+  next(node: number): number {
+    return this.word(node, NEXT);
+  }
+
+  prev(node: number): number {
+    return this.word(node, PREV);
+  }
+
+  private word(h: number, i: number): number {
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + i];
+  }
+
+  private setWord(h: number, i: number, value: number): void {
+    this.arena.willChange(h);
+    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + i] = value;
+  }
+
+  // ---- limits
+
+  /** Returns true if this is too much for a single compact list. Decides when a listpack becomes a quicklist. */
+  exceeds(bytes: number, elements: number): boolean {
+    const limit = this.limits.listMaxListpackSize;
+    return bytes > limitBytes(limit) || elements > limitElements(limit);
+  }
+
+  /** Decides when a quicklist becomes a listpack again: at half the limits, so that a list does not change back and forth. */
+  isHalfFilled(bytes: number, elements: number): boolean {
+    const limit = this.limits.listMaxListpackSize;
+    if (limit < 0) return bytes <= limitBytes(limit) / 2;
+    // The setting has no limit in bytes, but a single element that is too long for a shared node keeps its quicklist.
+    return elements <= Math.floor(limitElements(limit) / 2) && (elements > 1 || bytes <= SAFE_BYTES);
+  }
+
+  /** Returns true if a compact list of this size is allowed in a node. */
+  private fitsNode(bytes: number, elements: number): boolean {
+    const limit = this.limits.listMaxListpackSize;
+    // The lead is included, because blocks of exactly 8 KiB waste no memory.
+    return bytes + NODE_LEAD_BYTES <= limitBytes(limit) && elements <= limitElements(limit);
+  }
+
+  /** Returns true if a node has space for one more element of `bytes` bytes. */
+  private takes(node: number, bytes: number): boolean {
+    const { nodes } = this;
+    const limit = this.limits.listMaxListpackSize;
+    const all = nodes.bytes(node) + bytes + elementOverhead(bytes) + NODE_LEAD_BYTES;
+    return all <= limitBytes(limit) && (limit < 0 || nodes.count(node) < limitElements(limit));
+  }
+
+  // ---- the chain
+
+  /** Updates the references to a node that has got another handle. */
+  private moved(root: number, old: number, node: number): void {
+    if (old === node) return;
+    if (this.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
+    const prev = this.prev(node);
+    const next = this.next(node);
+    if (prev === 0) this.setWord(root, FIRST, node);
+    else this.setWord(prev, NEXT, node);
+    if (next === 0) this.setWord(root, LAST, node);
+    else this.setWord(next, PREV, node);
+  }
+
+  /** Links a new node after `prev`, or as the first if that is 0. Does not count its elements. */
+  private link(root: number, prev: number, node: number): void {
+    const next = prev === 0 ? this.first(root) : this.next(prev);
+    const i32 = this.arena.i32[node >>> SEGMENT_SHIFT];
+    const w = (node & OFFSET_MASK) << 2;
+    i32[w + PREV] = prev;
+    i32[w + NEXT] = next;
+    if (prev === 0) this.setWord(root, FIRST, node);
+    else this.setWord(prev, NEXT, node);
+    if (next === 0) this.setWord(root, LAST, node);
+    else this.setWord(next, PREV, node);
+    this.setWord(root, NODES, this.nodeCount(root) + 1);
+  }
+
+  /** Removes a node from the chain and frees it. Does not count its elements. */
+  private unlink(root: number, node: number): void {
+    const prev = this.prev(node);
+    const next = this.next(node);
+    if (prev === 0) this.setWord(root, FIRST, next);
+    else this.setWord(prev, NEXT, next);
+    if (next === 0) this.setWord(root, LAST, prev);
+    else this.setWord(next, PREV, prev);
+    if (this.word(root, BOOKMARK) === node) this.setWord(root, BOOKMARK, next);
+    this.setWord(root, NODES, this.nodeCount(root) - 1);
+    this.arena.release(node);
+  }
+
+  private changeCount(root: number, change: number): void {
+    this.setWord(root, ELEMENTS, this.count(root) + change);
+  }
+
+  /** Creates a node with one element, without linking it. */
+  private newNode(buf: Buffer, start: number, end: number): number {
+    const { nodes } = this;
+    const node = nodes.create(FIRST_OFFSET + 1 + nodes.elementBytes(buf, start, end));
+    return nodes.append(node, buf, start, end);
+  }
+
+  /** Appends a node from the bytes of a compact list, which must be valid and not empty. */
+  appendNode(root: number, buf: Buffer, start: number, end: number): void {
+    const node = this.nodes.createFrom(buf, start, end);
+    this.link(root, this.last(root), node);
+    this.changeCount(root, this.nodes.count(node));
+  }
+
+  // ---- elements; new bytes must not be in this list
+
+  push(root: number, atFront: boolean, buf: Buffer, start: number, end: number): void {
+    const { nodes } = this;
+    const node = atFront ? this.first(root) : this.last(root);
+    if (node !== 0 && this.takes(node, end - start)) {
+      const grown = atFront ? nodes.prepend(node, buf, start, end) : nodes.append(node, buf, start, end);
+      this.moved(root, node, grown);
+    } else {
+      this.link(root, atFront ? 0 : node, this.newNode(buf, start, end));
+    }
+    this.changeCount(root, 1);
+  }
+
+  /** Inserts after or before the element at a position. */
+  insert(root: number, node: number, at: number, after: boolean, buf: Buffer, start: number, end: number): void {
+    const { nodes } = this;
+    const bytes = end - start;
+    this.changeCount(root, 1);
+    if (this.takes(node, bytes)) {
+      this.moved(root, node, nodes.insert(node, after ? nodes.next(node, at) : at, buf, start, end));
+      return;
+    }
+    const isEdge = after ? nodes.next(node, at) === 0 : at === FIRST_OFFSET;
+    if (!isEdge) return this.insertSplitting(root, node, after ? nodes.next(node, at) : at, after, buf, start, end);
+    const neighbour = after ? this.next(node) : this.prev(node);
+    if (neighbour !== 0 && this.takes(neighbour, bytes)) {
+      const grown = after ? nodes.prepend(neighbour, buf, start, end) : nodes.append(neighbour, buf, start, end);
+      this.moved(root, neighbour, grown);
+    } else {
+      this.link(root, after ? node : this.prev(node), this.newNode(buf, start, end));
+    }
+  }
+
+  /** Splits a node before `at`, which is not its start, and adds an element between the halves, to one of them if it has space. */
+  private insertSplitting(
+    root: number,
+    node: number,
+    at: number,
+    toTail: boolean,
+    buf: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    const { nodes } = this;
+    const head = nodes.split(node, at);
+    const tail = nodes.writeOffset;
+    this.moved(root, node, head);
+    this.link(root, head, tail);
+    const half = toTail ? tail : head;
+    let centre = half;
+    if (this.takes(half, end - start)) {
+      centre = toTail ? nodes.prepend(half, buf, start, end) : nodes.append(half, buf, start, end);
+      this.moved(root, half, centre);
+    } else {
+      centre = this.newNode(buf, start, end);
+      this.link(root, head, centre);
+    }
+    this.mergeAround(root, centre);
+  }
+
+  /** Merges the nodes around one as far as the limits allow, as Redis does. */
+  private mergeAround(root: number, centre: number): void {
+    const prev = this.prev(centre);
+    if (prev !== 0 && this.prev(prev) !== 0) this.mergeWithNext(root, this.prev(prev));
+    const next = this.next(centre);
+    if (next !== 0) this.mergeWithNext(root, next);
+    const before = this.prev(centre);
+    if (before !== 0) centre = this.mergeWithNext(root, before) ?? centre;
+    this.mergeWithNext(root, centre);
+  }
+
+  /** Merges a node with the next one and returns the node, or null if they are too large or there is no next one. */
+  private mergeWithNext(root: number, node: number): number | null {
+    const { nodes } = this;
+    const next = this.next(node);
+    if (next === 0) return null;
+    const bytes = nodes.bytes(node) + nodes.bytes(next) - FIRST_OFFSET - 1;
+    if (!this.fitsNode(bytes, nodes.count(node) + nodes.count(next))) return null;
+    const grown = nodes.concatenate(node, next);
+    this.moved(root, node, grown);
+    this.unlink(root, next);
+    return grown;
+  }
+
+  replace(root: number, node: number, at: number, buf: Buffer, start: number, end: number): void {
+    const { nodes } = this;
+    const bytes = end - start;
+    const count = nodes.count(node);
+    const oldBytes = nodes.sizeAt(node, at);
+    const grownBytes = nodes.bytes(node) - oldBytes + bytes + elementOverhead(bytes);
+    if (count === 1) {
+      // Use a new node, so that a long element frees its block.
+      this.link(root, node, this.newNode(buf, start, end));
+      this.unlink(root, node);
+    } else if (bytes + elementOverhead(bytes) <= oldBytes || this.fitsNode(grownBytes, count)) {
+      this.moved(root, node, nodes.replace(node, at, buf, start, end));
+    } else {
+      const rest = nodes.remove(node, at);
+      this.moved(root, node, rest);
+      this.changeCount(root, -1);
+      const isBehind = nodes.atEnd(rest, at);
+      this.insert(root, rest, isBehind ? nodes.last(rest) : at, isBehind, buf, start, end);
+    }
+  }
+
+  /**
+   * Removes up to `count` elements of one node from a position on, and returns how many. `node` and `at` are then the position of the next
+   * element; `node` is 0 if there is none.
+   */
+  removeAt(root: number, node: number, at: number, count: number): number {
+    const { nodes } = this;
+    const before = nodes.count(node);
+    let removed = before;
+    if (at === FIRST_OFFSET && count >= before) {
+      this.toNext(node);
+      this.unlink(root, node);
+    } else {
+      const rest = nodes.remove(node, at, count);
+      this.moved(root, node, rest);
+      removed = before - nodes.count(rest);
+      this.node = rest;
+      this.at = at;
+      if (nodes.atEnd(rest, at)) this.toNext(rest);
+    }
+    this.changeCount(root, -removed);
+    return removed;
+  }
+
+  /** Removes `count` elements from `index` on, which must exist. */
+  removeRange(root: number, index: number, count: number): void {
+    if (count > 0) this.seek(root, index);
+    while (count > 0) count -= this.removeAt(root, this.node, this.at, count);
+  }
+
+  /** Works like `removeRange`, but moves a long run of nodes to another list, which the caller frees in steps. Returns its root, or 0. */
+  cutRange(root: number, index: number, count: number): number {
+    const cut = this.arena.reserve(ROOT_BYTES) ? this.detach(root, index, index + count) : 0;
+    this.removeRange(root, index, cut === 0 ? count : count - this.count(cut));
+    return cut;
+  }
+
+  /** Moves the nodes that are entirely within elements index … end - 1 to a new list. Returns its root, or 0 if they are too few. */
+  private detach(root: number, index: number, end: number): number {
+    if (end - index < DETACHED_NODES) return 0;
+    this.seekNode(root, index);
+    const startsBefore = this.before < index;
+    const first = startsBefore ? this.next(this.node) : this.node;
+    const firstOrdinal = startsBefore ? this.ordinal + 1 : this.ordinal;
+    const before = startsBefore ? this.before + this.nodes.count(this.node) : this.before;
+    this.seekNode(root, end - 1);
+    let behind = this.before + this.nodes.count(this.node);
+    const endsBehind = behind > end;
+    if (endsBehind) behind = this.before;
+    const last = endsBehind ? this.prev(this.node) : this.node;
+    const count = (endsBehind ? this.ordinal : this.ordinal + 1) - firstOrdinal;
+    if (count < DETACHED_NODES) return 0;
+    const prev = this.prev(first);
+    const next = this.next(last);
+    this.setWord(prev === 0 ? root : prev, prev === 0 ? FIRST : NEXT, next);
+    this.setWord(next === 0 ? root : next, next === 0 ? LAST : PREV, prev);
+    // The bookmark may be among the detached nodes.
+    if (this.word(root, BOOKMARK) !== 0) this.setWord(root, BOOKMARK, next);
+    this.setWord(root, NODES, this.nodeCount(root) - count);
+    this.changeCount(root, before - behind);
+    this.setWord(first, PREV, 0);
+    this.setWord(last, NEXT, 0);
+    const cut = this.create();
+    this.setWord(cut, FIRST, first);
+    this.setWord(cut, LAST, last);
+    this.setWord(cut, NODES, count);
+    this.changeCount(cut, behind - before);
+    return cut;
+  }
+
+  // ---- positions
+
+  /** Finds the node of element `index`, and the number of elements and nodes before it, from the nearer end of the chain. */
+  private seekNode(root: number, index: number): void {
+    const { nodes } = this;
+    const all = this.count(root);
+    const fromFront = index < all >> 1;
+    let node = fromFront ? this.first(root) : this.last(root);
+    let ordinal = fromFront ? 0 : this.nodeCount(root) - 1;
+    let before = fromFront ? 0 : all - nodes.count(node);
+    for (; index >= before + nodes.count(node); node = this.next(node), ordinal++) before += nodes.count(node);
+    for (; index < before; ordinal--) {
+      node = this.prev(node);
+      before -= nodes.count(node);
+    }
+    this.node = node;
+    this.before = before;
+    this.ordinal = ordinal;
+  }
+
+  /** Sets the position to the first element of the next node. */
+  private toNext(node: number): void {
+    this.node = this.next(node);
+    this.at = FIRST_OFFSET;
+  }
+
+  /** Sets the position to element `index`, 0 … count - 1, from the nearer end of the chain. */
+  seek(root: number, index: number): void {
+    const { nodes } = this;
+    const count = this.count(root);
+    let node: number;
+    if (index < count >> 1) {
+      node = this.first(root);
+      for (let n = nodes.count(node); index >= n; n = nodes.count(node)) {
+        index -= n;
+        node = this.next(node);
+      }
+    } else {
+      let back = count - 1 - index;
+      node = this.last(root);
+      let n = nodes.count(node);
+      for (; back >= n; n = nodes.count(node)) {
+        back -= n;
+        node = this.prev(node);
+      }
+      index = n - 1 - back;
+    }
+    this.node = node;
+    this.at = nodes.seek(node, index);
+  }
+
+  // ---- whole lists
+
+  /** Frees up to `budget` nodes. Returns true while there are more. The last call frees the root. Allocates nothing. */
+  releaseStep(root: number, budget: number): boolean {
+    let node = this.first(root);
+    for (; node !== 0 && budget > 0; budget--) {
+      const next = this.next(node);
+      this.arena.release(node);
+      node = next;
+    }
+    if (node !== 0) {
+      this.setWord(root, FIRST, node);
+      return true;
+    }
+    this.arena.release(root);
+    return false;
+  }
+
+  /** Moves the nodes out of sparse slabs. The position of the loop counts the nodes that are left, so that pushes cannot prolong it. */
+  defragment(root: number, mover: BlockMover): boolean {
+    let node = this.word(root, BOOKMARK);
+    const hasMore = mover.repeat((left) => {
+      if (left === 0) node = this.first(root);
+      if (node === 0) return 0;
+      const next = this.next(node);
+      if (mover.mayChange(this.prev(node)) && mover.mayChange(next)) this.moved(root, node, mover.move(node));
+      node = next;
+      return Math.max((left === 0 ? this.nodeCount(root) : left) - 1, 0);
+    });
+    const bookmark = hasMore ? node : 0;
+    if (this.word(root, BOOKMARK) !== bookmark) this.setWord(root, BOOKMARK, bookmark);
+    return hasMore;
+  }
+
+  /** Returns the bytes of all blocks, estimated from `samples` nodes (0 means all). */
+  bytes(root: number, samples: number): number {
+    let bytes = 0;
+    let seen = 0;
+    for (let node = this.first(root); node !== 0 && (samples === 0 || seen < samples); node = this.next(node)) {
+      bytes += this.arena.blockBytes(node);
+      seen++;
+    }
+    return ROOT_BYTES + (seen === 0 ? 0 : Math.round((bytes / seen) * this.nodeCount(root)));
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(root: number): void {
+    const { nodes } = this;
+    let count = 0;
+    let elements = 0;
+    let prev = 0;
+    let hasBookmark = this.word(root, BOOKMARK) === 0;
+    for (let node = this.first(root); node !== 0; node = this.next(node)) {
+      nodes.check(node);
+      if (nodes.count(node) === 0) throw new Error('quick list: an empty node');
+      if (this.prev(node) !== prev) throw new Error('quick list: wrong previous node');
+      elements += nodes.count(node);
+      count++;
+      prev = node;
+      hasBookmark ||= node === this.word(root, BOOKMARK);
+    }
+    if (!hasBookmark) throw new Error('quick list: the bookmark is not in the chain');
+    if (this.last(root) !== prev) throw new Error('quick list: wrong last node');
+    if (count !== this.nodeCount(root)) throw new Error(`quick list: ${count} nodes, ${this.nodeCount(root)} counted`);
+    if (elements !== this.count(root)) throw new Error(`quick list: ${elements} elements, ${this.count(root)} counted`);
+  }
+}

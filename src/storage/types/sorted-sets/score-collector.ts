@@ -1,0 +1,166 @@
+/**
+ * Members with scores that a command collects before it changes anything or replies. In private memory of the thread, reused by every
+ * command.
+ *
+ *   element  its score, and its bytes bytes[starts[i], starts[i] + lengths[i])
+ *   index    the hashes of elements 0 … indexed - 1, and slots by open addressing: 1 + number of the element, 0 = free; at most half
+ *            full. It is built by the first `find`, so commands that only collect and sort do not pay for it.
+ */
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { compareBytes } from './score-range.ts';
+
+const FIRST_ELEMENTS = 256;
+const FIRST_BYTES = 8192;
+/** `clear` frees longer arrays and buffers, which only a huge result needs. */
+const KEPT_ELEMENTS = 65536;
+const KEPT_BYTES = 4 * 1024 * 1024;
+
+/** A list of members with scores that can be searched and sorted. It copies the members' bytes; `clear` empties it for the next command. */
+export class ScoreCollector {
+  count = 0;
+  /** Bytes of all members. */
+  memberBytes = 0;
+  bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
+  scores: Float64Array = new Float64Array(FIRST_ELEMENTS);
+  starts: Float64Array = new Float64Array(FIRST_ELEMENTS);
+  lengths: Int32Array = new Int32Array(FIRST_ELEMENTS);
+  /** The numbers of the elements in order, set by `sort` or `inGivenOrder`. */
+  order: Uint32Array = new Uint32Array(0);
+  private hashes: Int32Array = new Int32Array(FIRST_ELEMENTS);
+  private slots: Int32Array = new Int32Array(FIRST_ELEMENTS * 2);
+  private indexed = 0;
+  private hash = 0;
+
+  /** Removes all elements. */
+  clear(): void {
+    const wasIndexed = this.indexed > 0;
+    this.order = new Uint32Array(0);
+    this.indexed = 0;
+    this.count = 0;
+    this.memberBytes = 0;
+    if (this.scores.length > KEPT_ELEMENTS || this.bytes.length > KEPT_BYTES) {
+      this.resize(FIRST_ELEMENTS);
+      this.resizeIndex(FIRST_ELEMENTS);
+      this.bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
+    } else if (wasIndexed) {
+      this.slots.fill(0);
+    }
+  }
+
+  /** Returns the number of the element with this member, or -1. */
+  find(hasher: HalfSipHash, buf: Buffer, start: number, end: number): number {
+    while (this.indexed < this.count) {
+      const from = this.starts[this.indexed];
+      this.index(hasher.hash(this.bytes, from, from + this.lengths[this.indexed]));
+    }
+    const hash = (this.hash = hasher.hash(buf, start, end));
+    const { slots, hashes, lengths, starts, bytes } = this;
+    const mask = slots.length - 1;
+    for (let slot = hash & mask; slots[slot] !== 0; slot = (slot + 1) & mask) {
+      const i = slots[slot] - 1;
+      if (hashes[i] !== hash || lengths[i] !== end - start) continue;
+      if (compareBytes(bytes, starts[i], starts[i] + lengths[i], buf, start, end) === 0) return i;
+    }
+    return -1;
+  }
+
+  /** Adds the member that the last `find` did not find. */
+  addMissing(buf: Buffer, start: number, end: number, score: number): void {
+    this.append(buf, start, end, score);
+    this.index(this.hash);
+  }
+
+  /** Adds an absent member. Returns its number. */
+  append(buf: Buffer, start: number, end: number, score: number): number {
+    const i = this.count;
+    if (i === this.scores.length) this.resize(i * 2);
+    const length = end - start;
+    const at = this.memberBytes;
+    if (at + length > this.bytes.length) this.growBytes(at + length);
+    copyInto(this.bytes, at, buf, start, length);
+    this.count = i + 1;
+    this.memberBytes = at + length;
+    this.scores[i] = score;
+    this.starts[i] = at;
+    this.lengths[i] = length;
+    return i;
+  }
+
+  /** Removes the element that was appended last. `find` must not have been called since. */
+  dropLast(): void {
+    this.memberBytes -= this.lengths[--this.count];
+  }
+
+  /** Adds the next element to the index. */
+  private index(hash: number): void {
+    const i = this.indexed;
+    if (i === this.hashes.length) this.resizeIndex(i * 2);
+    this.hashes[i] = hash;
+    this.indexed = i + 1;
+    this.occupy(hash, i);
+  }
+
+  private occupy(hash: number, i: number): void {
+    const { slots } = this;
+    const mask = slots.length - 1;
+    let slot = hash & mask;
+    while (slots[slot] !== 0) slot = (slot + 1) & mask;
+    slots[slot] = i + 1;
+  }
+
+  /** Resizes the index for `elements` elements. */
+  private resizeIndex(elements: number): void {
+    const { hashes } = this;
+    const kept = Math.min(this.indexed, elements);
+    this.hashes = new Int32Array(elements);
+    this.slots = new Int32Array(elements * 2);
+    this.hashes.set(hashes.subarray(0, kept));
+    for (let i = 0; i < kept; i++) this.occupy(hashes[i], i);
+  }
+
+  private resize(elements: number): void {
+    const { scores, starts, lengths, count } = this;
+    this.scores = new Float64Array(elements);
+    this.starts = new Float64Array(elements);
+    this.lengths = new Int32Array(elements);
+    this.scores.set(scores.subarray(0, count));
+    this.starts.set(starts.subarray(0, count));
+    this.lengths.set(lengths.subarray(0, count));
+  }
+
+  private growBytes(needed: number): void {
+    let size = this.bytes.length * 2;
+    while (size < needed) size *= 2;
+    const wider = Buffer.allocUnsafeSlow(size);
+    this.bytes.copy(wider, 0, 0, this.memberBytes);
+    this.bytes = wider;
+  }
+
+  /** Returns the length of the longest member. */
+  longestBytes(): number {
+    let longest = 0;
+    for (let i = 0; i < this.count; i++) if (this.lengths[i] > longest) longest = this.lengths[i];
+    return longest;
+  }
+
+  /** Puts the numbers of all elements into `order`, by (score, member bytes). */
+  sort(): void {
+    const order = this.inGivenOrder();
+    const { scores, starts, lengths, bytes } = this;
+    order.sort((a, b) => {
+      const difference = scores[a] - scores[b];
+      if (difference !== 0 && !Number.isNaN(difference)) return difference;
+      if (scores[a] !== scores[b]) return scores[a] < scores[b] ? -1 : 1;
+      return compareBytes(bytes, starts[a], starts[a] + lengths[a], bytes, starts[b], starts[b] + lengths[b]);
+    });
+  }
+
+  /** Puts the numbers of all elements into `order`, in the order in which they were added. */
+  inGivenOrder(): Uint32Array {
+    const order = new Uint32Array(this.count);
+    for (let i = 0; i < order.length; i++) order[i] = i;
+    this.order = order;
+    return order;
+  }
+}

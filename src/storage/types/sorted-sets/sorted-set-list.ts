@@ -1,0 +1,124 @@
+/**
+ * The small encoding of a sorted set: a compact list of member, score, member, score … in order of (score, member bytes). Offsets are those
+ * of members. Scores are stored as in Redis: whole numbers as integers, others as text.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { formatDouble, parseFloatStrict } from '../../../resp/numbers.ts';
+import { CompactList } from '../encodings/compact-list.ts';
+import { compareBytes } from './score-range.ts';
+
+/** Enough space for any double as text. */
+const SCORE_TEXT_BYTES = 64;
+const MINUS_ZERO = Buffer.from('-0', 'latin1');
+
+/** Works on any small sorted set of one arena. Offset 0 means none, and a change may return another handle. */
+export class SortedSetList {
+  readonly list: CompactList;
+  private readonly text = Buffer.alloc(SCORE_TEXT_BYTES);
+
+  constructor(arena: Arena) {
+    this.list = new CompactList(arena);
+  }
+
+  /** Returns the number of members. */
+  count(h: number): number {
+    return this.list.count(h) >> 1;
+  }
+
+  /** Returns the offset of a member, or 0. */
+  find(h: number, buf: Buffer, start: number, end: number): number {
+    return this.list.find(h, this.list.first(h), buf, start, end, 1);
+  }
+
+  /** Returns the score of the member at `at`. */
+  scoreAt(h: number, at: number): number {
+    const list = this.list;
+    list.read(h, list.next(h, at));
+    if (list.isInteger) return list.value;
+    return parseFloatStrict(list.vBuf, list.vStart, list.vEnd);
+  }
+
+  /** Returns the offset of the next member, or 0 if there is none. */
+  next(h: number, at: number): number {
+    return this.list.next(h, this.list.next(h, at));
+  }
+
+  /** Returns the offset of the previous member, or 0 if there is none. */
+  prev(h: number, at: number): number {
+    const score = this.list.prev(h, at);
+    return score === 0 ? 0 : this.list.prev(h, score);
+  }
+
+  /** Returns the offset of the element at `rank`, or 0 if there is none. */
+  seek(h: number, rank: number): number {
+    return rank < 0 ? 0 : this.list.seek(h, rank * 2);
+  }
+
+  /** Counts the elements before the member at `at`. */
+  rankOf(h: number, at: number): number {
+    let rank = 0;
+    for (let offset = this.list.first(h); offset !== at; offset = this.next(h, offset)) rank++;
+    return rank;
+  }
+
+  /** Adds an absent member, whose bytes must not be in this list. Returns the list. */
+  insert(h: number, buf: Buffer, start: number, end: number, score: number): number {
+    return this.insertAt(h, this.offsetFor(h, buf, start, end, score), buf, start, end, score);
+  }
+
+  /** Adds a member after all others. Returns the list. */
+  append(h: number, buf: Buffer, start: number, end: number, score: number): number {
+    return this.insertAt(h, 0, buf, start, end, score);
+  }
+
+  private insertAt(h: number, at: number, buf: Buffer, start: number, end: number, score: number): number {
+    const list = this.list;
+    h = list.insert(h, at, buf, start, end);
+    const behind = at === 0 ? 0 : list.next(h, list.writeOffset);
+    // As in Redis, -0 becomes 0 here.
+    if (Number.isSafeInteger(score)) return list.insertInteger(h, behind, score);
+    const length = this.text.write(formatDouble(score), 0, 'latin1');
+    return list.insert(h, behind, this.text, 0, length);
+  }
+
+  /** Changes the score of the member at `at` from 0 to -0, which only old files contain and no command makes. Returns the list. */
+  setMinusZero(h: number, at: number): number {
+    return this.list.replace(h, this.list.next(h, at), MINUS_ZERO, 0, MINUS_ZERO.length);
+  }
+
+  /** Returns the offset of the first element that comes after (score, member), or 0 if there is none. */
+  private offsetFor(h: number, buf: Buffer, start: number, end: number, score: number): number {
+    const list = this.list;
+    for (let at = list.first(h); at !== 0; at = this.next(h, at)) {
+      const here = this.scoreAt(h, at);
+      if (here > score) return at;
+      if (here < score) continue;
+      list.read(h, at);
+      if (compareBytes(list.vBuf, list.vStart, list.vEnd, buf, start, end) > 0) return at;
+    }
+    return 0;
+  }
+
+  /** Removes `members` elements from offset `at` on. Returns the list. */
+  remove(h: number, at: number, members = 1): number {
+    return this.list.remove(h, at, members * 2);
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(h: number): void {
+    const list = this.list;
+    list.check(h);
+    if (list.count(h) % 2 !== 0) throw new Error('sorted set: a member without a score');
+    let last = Buffer.alloc(0);
+    let lastScore = Number.NaN;
+    for (let at = list.first(h); at !== 0; at = this.next(h, at)) {
+      const score = this.scoreAt(h, at);
+      list.read(h, at);
+      const member = Buffer.from(list.vBuf.subarray(list.vStart, list.vEnd));
+      if (Number.isNaN(score) || score < lastScore) throw new Error('sorted set: scores out of order');
+      if (score === lastScore && Buffer.compare(last, member) >= 0) throw new Error('sorted set: members out of order');
+      last = member;
+      lastScore = score;
+    }
+  }
+}

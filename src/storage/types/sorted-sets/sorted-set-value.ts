@@ -1,0 +1,425 @@
+/**
+ * The sorted sets of one shard: members with scores, in order of (score, member bytes).
+ *
+ *   encoding 0, "listpack"   a compact list, up to the limits of the settings      sorted-set-list.ts
+ *   encoding 1, "skiplist"   hash table and ordered tree over the same entries     sorted-set-index.ts
+ *
+ * After a change, `root` and `encoding` are the set's new root and encoding, which the caller stores in the entry. The cursor and the
+ * member registers are valid until the next change; looking up members does not move the cursor.
+ *
+ * Invariant 1: encoding 0 changes to 1, but never back. Only a command that stores a whole new set chooses again.
+ * Invariant 2: no score is NaN.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import type { LexRange, ScoreRange } from './score-range.ts';
+import type { SizeLimits } from '../size-limits.ts';
+import { SortedSetIndex } from './sorted-set-index.ts';
+import { SortedSetList } from './sorted-set-list.ts';
+import type { ValueKind } from '../value-kind.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+const LIST = 0;
+/** The maximum size of a compact list in bytes. */
+const MAX_LIST_BYTES = 2 ** 30;
+/** The maximum bytes that a member and its score need in a list besides the member. */
+const LIST_PAIR_BYTES = 48;
+
+/** Fewer elements than this are always removed one by one. */
+const LEFT_BEHIND = 1024;
+/** Copying an element takes this many times as long as removing one. */
+const COPY_COST = 2;
+/** Longest block of a large set: a member may have 16 MiB. */
+const LARGEST_BLOCK = 1 << 25;
+
+/** Conditions of `add`. */
+export const ADD_FLAG = { increment: 1, onlyNew: 2, onlyPresent: 4, onlyGreater: 8, onlyLess: 16 } as const;
+const { increment: INCREMENT, onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
+const { onlyGreater: ONLY_GREATER, onlyLess: ONLY_LESS } = ADD_FLAG;
+/** Results of `add`. `kept` means that the member already has this score. */
+export const ADD_RESULT = { refused: 0, kept: 1, updated: 2, added: 3, notANumber: 4 } as const;
+
+/** Reads and changes the sorted sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a change. */
+export class SortedSets implements ValueKind {
+  readonly index: SortedSetIndex;
+  readonly small: SortedSetList;
+  /** The root and encoding of the set after the last change. */
+  root = 0;
+  encoding = LIST;
+  /** The score of a member, set by `find`, `rankOf`, `add` and `loadElement`. */
+  score = Number.NaN;
+  /** The bytes of a member, set by `loadMember` and `loadElement`. */
+  mBuf: Buffer;
+  mView: DataView;
+  mStart = 0;
+  mEnd = 0;
+  /** The ranks `from` … `to` - 1, set by `scoreRange` and `lexRange`. */
+  from = 0;
+  to = 0;
+
+  private readonly arena: Arena;
+  private readonly limits: SizeLimits;
+  private cursorRoot = 0;
+  /** The cursor's offset in the list. Encoding 1 uses the tree's cursor. */
+  private cursorAt = 0;
+  private cursorEncoding = LIST;
+
+  constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits) {
+    this.arena = arena;
+    this.limits = limits;
+    this.index = new SortedSetIndex(arena, hasher);
+    this.small = new SortedSetList(arena);
+    this.mBuf = arena.buf[0];
+    this.mView = arena.view[0];
+  }
+
+  // ---- ValueKind
+
+  encodingName(encoding: number): string {
+    return encoding === LIST ? 'listpack' : 'skiplist';
+  }
+
+  count(root: number, encoding: number): number {
+    return encoding === LIST ? this.small.count(root) : this.index.count(root);
+  }
+
+  freeEffort(root: number, encoding: number): number {
+    return encoding === LIST ? 1 : this.index.count(root) + 4;
+  }
+
+  releaseStep(root: number, encoding: number, budget: number): boolean {
+    if (encoding !== LIST) return this.index.releaseStep(root, budget);
+    this.arena.release(root);
+    return false;
+  }
+
+  memoryBytes(root: number, encoding: number, samples: number): number {
+    return encoding === LIST ? this.arena.blockBytes(root) : this.index.memoryBytes(root, samples);
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(root: number, encoding: number): void {
+    if (encoding === LIST) this.small.check(root);
+    else this.index.check(root);
+  }
+
+  // ---- creation
+
+  /**
+   * Creates an empty set in `root` and `encoding`, in the encoding for `members` members. `longestBytes` is the length of the longest
+   * member, and `allBytes` that of all together.
+   */
+  create(members: number, longestBytes: number, allBytes = 0): void {
+    const limits = this.limits;
+    const isSmall =
+      members <= limits.sortedSetMaxListpackEntries &&
+      longestBytes <= limits.sortedSetMaxListpackValue &&
+      allBytes + members * LIST_PAIR_BYTES < MAX_LIST_BYTES;
+    this.encoding = isSmall ? LIST : 1;
+    this.root = isSmall ? this.small.list.create() : this.index.create();
+  }
+
+  /** Adds an absent member that comes after all others to the set in `root` and `encoding`. Its encoding must allow the member. */
+  append(buf: Buffer, start: number, end: number, score: number): void {
+    if (this.encoding === LIST) this.root = this.small.append(this.root, buf, start, end, score);
+    else this.index.append(this.root, buf, start, end, score);
+  }
+
+  /**
+   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding.
+   * `root` 0 means a new set.
+   */
+  growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
+    if (root === 0) return this.index.growthBytes(0, members, memberBytes) + memberBytes + members * LIST_PAIR_BYTES;
+    if (encoding !== LIST) return this.index.growthBytes(root, members, memberBytes);
+    const list = this.small.list.bytes(root);
+    const all = this.small.count(root) + members;
+    return this.index.growthBytes(0, all, list + memberBytes) + (list + memberBytes + members * LIST_PAIR_BYTES) * 2;
+  }
+
+  /** Changes the encoding if `members` members alone exceed its limit. Call it before adding them at once. */
+  expect(root: number, encoding: number, members: number): void {
+    this.root = root;
+    this.encoding = encoding;
+    if (encoding === LIST && members > this.limits.sortedSetMaxListpackEntries) this.enlarge();
+  }
+
+  private enlarge(): void {
+    const { small, index } = this;
+    const list = small.list;
+    const from = this.root;
+    const to = index.create();
+    for (let at = list.first(from); at !== 0; at = small.next(from, at)) {
+      const score = small.scoreAt(from, at);
+      list.read(from, at);
+      index.insert(to, list.vBuf, list.vStart, list.vEnd, score);
+    }
+    this.arena.release(from);
+    this.root = to;
+    this.encoding = 1;
+  }
+
+  // ---- members
+
+  /** Finds a member and loads its score into `score`. Returns false if it is absent. */
+  find(root: number, encoding: number, buf: Buffer, start: number, end: number): boolean {
+    if (encoding === LIST) {
+      const at = this.small.find(root, buf, start, end);
+      if (at === 0) return false;
+      this.score = this.small.scoreAt(root, at);
+      return true;
+    }
+    const entry = this.index.find(root, buf, start, end);
+    if (entry === 0) return false;
+    this.score = this.index.scoreOf(entry);
+    return true;
+  }
+
+  /** Returns the rank of a member and loads its score into `score`. Returns -1 if it is absent. */
+  rankOf(root: number, encoding: number, buf: Buffer, start: number, end: number): number {
+    if (encoding === LIST) {
+      const at = this.small.find(root, buf, start, end);
+      if (at === 0) return -1;
+      this.score = this.small.scoreAt(root, at);
+      return this.small.rankOf(root, at);
+    }
+    const entry = this.index.find(root, buf, start, end);
+    if (entry === 0) return -1;
+    this.score = this.index.scoreOf(entry);
+    return this.index.rankOf(root, entry);
+  }
+
+  /**
+   * Adds a member or changes its score, if the ADD_FLAGs in `flags` allow it. Returns an ADD_RESULT; unless that is `refused` or
+   * `notANumber`, `score` is the score of the member. The bytes must not be in the arena.
+   */
+  add(root: number, encoding: number, buf: Buffer, start: number, end: number, score: number, flags: number): number {
+    this.root = root;
+    this.encoding = encoding;
+    const location =
+      encoding === LIST ? this.small.find(root, buf, start, end) : this.index.find(root, buf, start, end);
+    if (location === 0) {
+      if ((flags & ONLY_PRESENT) !== 0) return ADD_RESULT.refused;
+      this.score = score;
+      this.addMissing(buf, start, end, score);
+      return ADD_RESULT.added;
+    }
+    if ((flags & ONLY_NEW) !== 0) return ADD_RESULT.refused;
+    const present = encoding === LIST ? this.small.scoreAt(root, location) : this.index.scoreOf(location);
+    if ((flags & INCREMENT) !== 0) {
+      score += present;
+      if (Number.isNaN(score)) return ADD_RESULT.notANumber;
+    }
+    this.score = score;
+    if ((flags & ONLY_GREATER) !== 0 && score <= present) return ADD_RESULT.refused;
+    if ((flags & ONLY_LESS) !== 0 && score >= present) return ADD_RESULT.refused;
+    if (score === present) return ADD_RESULT.kept;
+    if (encoding === LIST) this.root = this.small.insert(this.small.remove(root, location), buf, start, end, score);
+    else this.index.setScore(root, location, score);
+    return ADD_RESULT.updated;
+  }
+
+  /** Restores the score -0, which adding to a list has made 0. Call it after adding such a member from the list of an old file. */
+  keepMinusZero(buf: Buffer, start: number, end: number): void {
+    const { root, small } = this;
+    if (this.encoding === LIST) this.root = small.setMinusZero(root, small.find(root, buf, start, end));
+  }
+
+  private addMissing(buf: Buffer, start: number, end: number, score: number): void {
+    if (this.encoding === LIST) {
+      const { limits, small } = this;
+      if (
+        small.count(this.root) < limits.sortedSetMaxListpackEntries &&
+        end - start <= limits.sortedSetMaxListpackValue &&
+        small.list.bytes(this.root) + end - start + LIST_PAIR_BYTES < MAX_LIST_BYTES
+      ) {
+        this.root = small.insert(this.root, buf, start, end, score);
+        return;
+      }
+      this.enlarge();
+      this.index.insert(this.root, buf, start, end, score);
+      return;
+    }
+    this.index.insertMissing(this.root, buf, start, end, score);
+  }
+
+  /** Removes a member. Returns false if it is absent. If the set is empty then, the caller removes its key. */
+  remove(root: number, encoding: number, buf: Buffer, start: number, end: number): boolean {
+    this.root = root;
+    this.encoding = encoding;
+    if (encoding === LIST) {
+      const at = this.small.find(root, buf, start, end);
+      if (at === 0) return false;
+      this.root = this.small.remove(root, at);
+      return true;
+    }
+    const entry = this.index.find(root, buf, start, end);
+    if (entry === 0) return false;
+    this.index.remove(root, entry);
+    return true;
+  }
+
+  /** Removes `count` elements from rank `rank` on. */
+  removeRange(root: number, encoding: number, rank: number, count: number): void {
+    this.root = root;
+    this.encoding = encoding;
+    if (encoding === LIST) {
+      const at = this.small.seek(root, rank);
+      if (at !== 0 && count > 0) this.root = this.small.remove(root, at, count);
+      return;
+    }
+    const { index } = this;
+    for (let left = Math.min(count, index.count(root) - rank); left > 0; left--) index.removeRank(root, rank);
+  }
+
+  /**
+   * Removes a range that has most elements of a large set: copies the remaining ones to a new set in `root` and `encoding`, and the caller
+   * drops the old set. Returns false, and changes nothing, if copying is not faster or there is no memory for it.
+   */
+  leaveBehind(root: number, encoding: number, rank: number, count: number): boolean {
+    const rest = this.count(root, encoding) - count;
+    if (encoding === LIST || count < LEFT_BEHIND || rest * COPY_COST > count) return false;
+    const { index, arena } = this;
+    const end = rank + count;
+    const bytes = this.memberBytesOf(root, 0, rank) + this.memberBytesOf(root, end, rest - rank);
+    const capacity = index.growthBytes(0, rest, bytes);
+    if (!arena.reserve(capacity, Math.min(capacity, LARGEST_BLOCK))) return false;
+    this.root = index.create();
+    this.encoding = encoding;
+    this.copyRange(root, 0, rank);
+    this.copyRange(root, end, rest - rank);
+    return true;
+  }
+
+  /** Returns the bytes of `count` members from rank `rank` on. Only for encoding 1. */
+  private memberBytesOf(root: number, rank: number, count: number): number {
+    let bytes = 0;
+    if (count > 0) this.seekRank(root, 1, rank);
+    for (; count > 0; count--) {
+      bytes += this.index.memberBytes(this.index.tree.entry());
+      this.next();
+    }
+    return bytes;
+  }
+
+  /** Appends `count` elements of `from`, from rank `rank` on, to the set in `root`. Only for encoding 1. */
+  private copyRange(from: number, rank: number, count: number): void {
+    if (count > 0) this.seekRank(from, 1, rank);
+    for (; count > 0; count--) {
+      this.loadElement();
+      this.index.append(this.root, this.mBuf, this.mStart, this.mEnd, this.score);
+      this.next();
+    }
+  }
+
+  // ---- ranges
+
+  /** Finds the ranks of a range of scores: `from` … `to` - 1. */
+  scoreRange(root: number, encoding: number, range: ScoreRange): void {
+    if (encoding !== LIST) {
+      this.from = this.index.countBelow(root, range);
+      this.to = Math.max(this.from, this.index.countUpTo(root, range));
+      return;
+    }
+    const { small } = this;
+    let rank = 0;
+    let at = small.list.first(root);
+    for (; at !== 0 && range.isBelow(small.scoreAt(root, at)); at = small.next(root, at)) rank++;
+    this.from = rank;
+    for (; at !== 0 && !range.isAbove(small.scoreAt(root, at)); at = small.next(root, at)) rank++;
+    this.to = rank;
+  }
+
+  /** Finds the ranks of a range of members: `from` … `to` - 1. */
+  lexRange(root: number, encoding: number, range: LexRange): void {
+    this.from = 0;
+    this.to = 0;
+    if (range.isEmpty()) return;
+    if (encoding !== LIST) {
+      this.from = this.index.countBelowLex(root, range);
+      this.to = Math.max(this.from, this.index.countUpToLex(root, range));
+      return;
+    }
+    const { small } = this;
+    const list = small.list;
+    let rank = 0;
+    let at = list.first(root);
+    for (; at !== 0; at = small.next(root, at), rank++) {
+      list.read(root, at);
+      if (!range.isBelow(list.vBuf, list.vStart, list.vEnd)) break;
+    }
+    this.from = rank;
+    for (; at !== 0; at = small.next(root, at), rank++) {
+      list.read(root, at);
+      if (range.isAbove(list.vBuf, list.vStart, list.vEnd)) break;
+    }
+    this.to = rank;
+  }
+
+  /**
+   * Returns true if the scores differ. Then `lexRange` depends on the encoding and on the shape of the tree, which a copy does not share.
+   * Moves the cursor.
+   */
+  hasMixedScores(root: number, encoding: number): boolean {
+    this.seekRank(root, encoding, 0);
+    this.loadElement();
+    const lowest = this.score;
+    this.seekRank(root, encoding, this.count(root, encoding) - 1);
+    this.loadElement();
+    return this.score !== lowest;
+  }
+
+  // ---- cursor
+
+  /** Moves the cursor to the element at `rank`. Returns false if there is none. */
+  seekRank(root: number, encoding: number, rank: number): boolean {
+    this.cursorRoot = root;
+    this.cursorEncoding = encoding;
+    if (encoding !== LIST) return this.index.tree.seekRank(this.index.treeOf(root), rank);
+    this.cursorAt = this.small.seek(root, rank);
+    return this.cursorAt !== 0;
+  }
+
+  /** Moves the cursor to the next element. Returns false if there is none; the cursor is then invalid. */
+  next(): boolean {
+    if (this.cursorEncoding !== LIST) return this.index.tree.next();
+    this.cursorAt = this.small.next(this.cursorRoot, this.cursorAt);
+    return this.cursorAt !== 0;
+  }
+
+  prev(): boolean {
+    if (this.cursorEncoding !== LIST) return this.index.tree.prev();
+    this.cursorAt = this.small.prev(this.cursorRoot, this.cursorAt);
+    return this.cursorAt !== 0;
+  }
+
+  /** Fills the member registers with the cursor's element. */
+  loadMember(): void {
+    if (this.cursorEncoding !== LIST) {
+      const entry = this.index.tree.entry();
+      this.loadEntry(entry);
+      return;
+    }
+    const list = this.small.list;
+    list.read(this.cursorRoot, this.cursorAt);
+    this.mBuf = list.vBuf;
+    this.mView = list.vView;
+    this.mStart = list.vStart;
+    this.mEnd = list.vEnd;
+  }
+
+  /** Fills the member registers and `score`. */
+  loadElement(): void {
+    if (this.cursorEncoding !== LIST) this.score = this.index.tree.key();
+    else this.score = this.small.scoreAt(this.cursorRoot, this.cursorAt);
+    this.loadMember();
+  }
+
+  /** Fills the member registers with the member of an entry of encoding 1. */
+  loadEntry(entry: number): void {
+    this.mBuf = this.arena.buf[entry >>> SEGMENT_SHIFT];
+    this.mView = this.arena.view[entry >>> SEGMENT_SHIFT];
+    this.mStart = this.index.memberStart(entry);
+    this.mEnd = this.mStart + this.index.memberBytes(entry);
+  }
+}

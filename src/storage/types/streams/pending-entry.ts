@@ -1,0 +1,85 @@
+/**
+ * The block of a pending entry (stream-pending.ts).
+ *
+ *   32 bytes  | id, 4 words | consumer | delivered ms, low | ms high, 16 bits; times high, 16 bits | times, low |
+ *
+ * `delivered` is when it was last delivered, and `times` is how often. Both have 48 bits; greater numbers are stored as the maximum.
+ *
+ * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of its XNACK.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { StreamId } from './stream-id.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+export const PENDING_BYTES = 32;
+export const PENDING_CONSUMER = 4;
+export const PENDING_MS_LOW = 5;
+export const PENDING_HIGHS = 6;
+export const PENDING_TIMES_LOW = 7;
+const TWO_32 = 4294967296;
+const TWO_48 = 2 ** 48;
+const MAX_48 = TWO_48 - 1;
+/** The greatest number of deliveries. It stands for 2^63 - 1, the greatest one of Redis. */
+export const MAX_TIMES = MAX_48;
+
+/** Reads and writes the fields of such blocks. It neither allocates them nor announces changes. */
+export class PendingEntries {
+  private readonly arena: Arena;
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+  }
+
+  loadId(entry: number, id: StreamId): void {
+    id.load(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
+  }
+
+  /** Returns the consumer of the entry, or 0 if it is nacked. */
+  consumerOf(entry: number): number {
+    return this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER];
+  }
+
+  /** Sets the consumer. The caller has called willChange, or the block is new. */
+  setConsumer(entry: number, consumer: number): void {
+    this.arena.i32[entry >>> SEGMENT_SHIFT][((entry & OFFSET_MASK) << 2) + PENDING_CONSUMER] = consumer;
+  }
+
+  private timeOrNumber(entry: number): number {
+    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
+    const at = (entry & OFFSET_MASK) << 2;
+    return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
+  }
+
+  /** Returns the key that orders entries by delivery time. Nacked ones come before all others, in the order in which they were nacked. */
+  timeKey(entry: number): number {
+    const time = this.timeOrNumber(entry);
+    return this.consumerOf(entry) === 0 ? time - TWO_48 : time;
+  }
+
+  /** Returns the delivery time in unix ms. It is 0 for a nacked entry, which is idle long enough for every consumer. */
+  deliveredMs(entry: number): number {
+    return this.consumerOf(entry) === 0 ? 0 : this.timeOrNumber(entry);
+  }
+
+  /** Returns true if the entry is nacked, or was delivered at least `minIdleMs` ago. */
+  isIdle(entry: number, nowMs: number, minIdleMs: number): boolean {
+    return this.consumerOf(entry) === 0 || nowMs - this.timeOrNumber(entry) >= minIdleMs;
+  }
+
+  times(entry: number): number {
+    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
+    const at = (entry & OFFSET_MASK) << 2;
+    return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
+  }
+
+  /** Stores `time` (unix ms, or the number of the XNACK) and `times`. The caller has called willChange, or the block is new. */
+  write(entry: number, time: number, times: number): void {
+    const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
+    const at = (entry & OFFSET_MASK) << 2;
+    const ms = Math.min(time, MAX_48);
+    const count = Math.min(times, MAX_48);
+    words[at + PENDING_MS_LOW] = ms >>> 0;
+    words[at + PENDING_HIGHS] = Math.floor(ms / TWO_32) | (Math.floor(count / TWO_32) << 16);
+    words[at + PENDING_TIMES_LOW] = count >>> 0;
+  }
+}

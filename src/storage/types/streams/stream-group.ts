@@ -1,0 +1,456 @@
+/**
+ * Consumer groups of streams: how far each group has read, and which entries were delivered to a consumer but not acknowledged.
+ *
+ *   groups     hash table by name (its root is in the stream's root)
+ *   group      | hash | name bytes | last delivered id | entries read i64 | pending | consumers | released | … | name from byte 64
+ *                0      1            2                   6                  8         9           10      11
+ *   pending    ordered tree by id of all pending entries of the group; words 11 to 15 also belong to   stream-pending.ts
+ *   consumers  hash table by name
+ *   consumer   | hash | name bytes | seen ms f64 | active ms f64 | own pending | - | name from byte 32
+ *                0      1            2             4               6
+ *   own        ordered tree by id of the entries that are pending with this consumer
+ *
+ * Invariant 1: `pending` holds exactly the entries of all `own` trees, and those that are nacked; the others name their consumer.
+ * Invariant 2: only defragmentation moves the blocks of groups and consumers.
+ * Invariant 3: entries read is -1 if their number is unknown; active ms is -1 if the consumer never got an entry.
+ */
+
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
+import type { StreamId } from './stream-id.ts';
+import { GROUP_BY_TIME, GROUP_NACKED, GROUP_PENDING, StreamPending } from './stream-pending.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+const NAME_BYTES_MASK = 0xffffff;
+/** The longest name of a group or consumer, in bytes. */
+export const MAX_GROUP_NAME_BYTES = 0xfffffe;
+export const GROUP_LAST_ID = 2;
+export const GROUP_ENTRIES_READ = 6;
+export const GROUP_CONSUMERS = 9;
+/** While the group is being freed: the number of pending entries that are freed already. */
+const RELEASED = 10;
+export const GROUP_NAME_AT = 64;
+export const CONSUMER_SEEN_F64 = 1;
+export const CONSUMER_ACTIVE_F64 = 2;
+export const CONSUMER_OWN = 6;
+export const CONSUMER_NAME_AT = 32;
+const NEVER = -1;
+const MAX_WORD = 0xffffffff;
+/** High word of the greatest int64. */
+const MAX_HIGH = 0x7fffffff;
+/** Blocks of a group or consumer besides its pending entries. */
+const GROUP_EFFORT = 6;
+/** A consumer with more pending entries does not move, because all of them name it and would have to change in one step. */
+const MAX_PENDING_TO_MOVE = 64;
+
+/** Reads and changes the consumer groups and consumers of a shard's streams. Both are handles; the caller holds the latch. */
+export class StreamGroups {
+  readonly groupTable: HashTable;
+  readonly consumerTable: HashTable;
+  readonly pending: StreamPending;
+  /** The name that `groupName` or `consumerName` loaded. */
+  nBuf: Buffer;
+  nStart = 0;
+  nEnd = 0;
+  private readonly arena: Arena;
+  private readonly hasher: HalfSipHash;
+  /** What `collect` has found. */
+  private found: number[] = [];
+
+  constructor(arena: Arena, hasher: HalfSipHash) {
+    this.arena = arena;
+    this.hasher = hasher;
+    this.groupTable = new HashTable(arena, GROUP_NAME_AT, GROUP_NAME_AT);
+    this.consumerTable = new HashTable(arena, CONSUMER_NAME_AT, CONSUMER_NAME_AT);
+    this.pending = new StreamPending(arena);
+    this.nBuf = arena.buf[0];
+  }
+
+  private word(h: number, word: number): number {
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
+  }
+
+  private readonly collect = (entry: number): void => {
+    this.found.push(entry);
+  };
+
+  private all(table: HashTable, root: number): number[] {
+    const found: number[] = (this.found = []);
+    if (root === 0) return found;
+    let cursor = 0;
+    do cursor = table.scan(root, cursor, this.collect);
+    while (cursor !== 0);
+    return found;
+  }
+
+  /** Returns all entries of a table, sorted by name. */
+  private sorted(table: HashTable, root: number, nameAt: number): number[] {
+    return this.all(table, root).sort((a, b) => {
+      const aStart = ((a & OFFSET_MASK) << 4) + nameAt;
+      const bStart = ((b & OFFSET_MASK) << 4) + nameAt;
+      const aEnd = aStart + (this.word(a, 1) & NAME_BYTES_MASK);
+      const bEnd = bStart + (this.word(b, 1) & NAME_BYTES_MASK);
+      return this.arena.buf[a >>> SEGMENT_SHIFT].compare(this.arena.buf[b >>> SEGMENT_SHIFT], bStart, bEnd, aStart, aEnd);
+    });
+  }
+
+  /** Allocates a block with its hash and name; the words between them are 0. */
+  private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): number {
+    const length = end - start;
+    const h = this.arena.allocate(nameAt + length);
+    const words = this.arena.i32[h >>> SEGMENT_SHIFT];
+    const at = (h & OFFSET_MASK) << 2;
+    words[at] = hash;
+    words[at + 1] = length;
+    for (let i = 2; i < nameAt >> 2; i++) words[at + i] = 0;
+    copyInto(this.arena.buf[h >>> SEGMENT_SHIFT], (at << 2) + nameAt, buf, start, length);
+    return h;
+  }
+
+  private loadName(h: number, nameAt: number): void {
+    this.nBuf = this.arena.buf[h >>> SEGMENT_SHIFT];
+    this.nStart = ((h & OFFSET_MASK) << 4) + nameAt;
+    this.nEnd = this.nStart + (this.word(h, 1) & NAME_BYTES_MASK);
+  }
+
+  // ---- groups
+
+  /** The maximum bytes that creating a group or consumer may allocate, without its name. */
+  static readonly CREATION_BYTES = 1 << 19;
+
+  /** Returns the group with this name, or 0. `table` may be 0. */
+  findGroup(table: number, buf: Buffer, start: number, end: number): number {
+    if (table === 0) return 0;
+    return this.groupTable.find(table, this.hasher.hash(buf, start, end), buf, start, end);
+  }
+
+  /** Creates a group; its name must be absent. */
+  createGroup(table: number, buf: Buffer, start: number, end: number, lastId: StreamId, entriesRead: bigint): number {
+    const hash = this.hasher.hash(buf, start, end);
+    const group = this.named(GROUP_NAME_AT, hash, buf, start, end);
+    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
+    const at = (group & OFFSET_MASK) << 2;
+    lastId.store(words, at + GROUP_LAST_ID);
+    this.writeRead(group, entriesRead);
+    words[at + GROUP_PENDING] = this.pending.tree.create();
+    words[at + GROUP_CONSUMERS] = this.consumerTable.create();
+    this.groupTable.insert(table, hash, group);
+    return group;
+  }
+
+  /** Removes a group from its table. The caller frees it with `releaseStep`. */
+  unlinkGroup(table: number, group: number): void {
+    this.groupTable.remove(table, this.word(group, 0), group);
+  }
+
+  groupName(group: number): void {
+    this.loadName(group, GROUP_NAME_AT);
+  }
+
+  /** Returns the groups, in any order. */
+  allGroups(table: number): number[] {
+    return this.all(this.groupTable, table);
+  }
+
+  /** Returns the groups, sorted by name. Slow. */
+  groupsByName(table: number): number[] {
+    return this.sorted(this.groupTable, table, GROUP_NAME_AT);
+  }
+
+  loadLastId(group: number, id: StreamId): void {
+    id.load(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
+  }
+
+  setLastId(group: number, id: StreamId): void {
+    this.arena.willChange(group);
+    id.store(this.arena.i32[group >>> SEGMENT_SHIFT], ((group & OFFSET_MASK) << 2) + GROUP_LAST_ID);
+  }
+
+  /** Returns how many of all entries ever added the group has read, or -1n if that is unknown. */
+  entriesRead(group: number): bigint {
+    const high = BigInt(this.word(group, GROUP_ENTRIES_READ + 1));
+    return (high << 32n) + BigInt(this.word(group, GROUP_ENTRIES_READ) >>> 0);
+  }
+
+  knowsEntriesRead(group: number): boolean {
+    return this.word(group, GROUP_ENTRIES_READ + 1) >= 0;
+  }
+
+  /** Adds one to the entries read. Beyond int64 their number becomes unknown. */
+  countRead(group: number): void {
+    this.arena.willChange(group);
+    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
+    const at = ((group & OFFSET_MASK) << 2) + GROUP_ENTRIES_READ;
+    if (words[at] !== -1) words[at]++;
+    else if (words[at + 1] === MAX_HIGH) words[at + 1] = -1;
+    else {
+      words[at] = 0;
+      words[at + 1]++;
+    }
+  }
+
+  setEntriesRead(group: number, count: bigint): void {
+    this.arena.willChange(group);
+    this.writeRead(group, count);
+  }
+
+  private writeRead(group: number, count: bigint): void {
+    const words = this.arena.i32[group >>> SEGMENT_SHIFT];
+    const at = ((group & OFFSET_MASK) << 2) + GROUP_ENTRIES_READ;
+    words[at] = Number(count & BigInt(MAX_WORD));
+    words[at + 1] = Number(count >> 32n);
+  }
+
+  /** Returns the root of the tree of the group's pending entries. */
+  pendingOf(group: number): number {
+    return this.word(group, GROUP_PENDING);
+  }
+
+  pendingCount(group: number): number {
+    return this.pending.tree.count(this.pendingOf(group));
+  }
+
+  /** Returns the number of pending entries without a consumer. */
+  nackedCount(group: number): number {
+    return this.word(group, GROUP_NACKED);
+  }
+
+  /** Delivers the entry `id` to a consumer, and returns its pending entry. `entry` is the existing pending entry of this id, or 0. */
+  deliver(group: number, entry: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
+    const own = this.ownOf(consumer);
+    if (entry === 0) return this.pending.add(group, own, consumer, id, deliveredMs, times);
+    this.pending.deliver(group, entry, this.ownerTree(entry), own, consumer, deliveredMs, times);
+    return entry;
+  }
+
+  /** Removes a pending entry and frees it. */
+  acknowledge(group: number, entry: number): void {
+    this.pending.remove(group, this.ownerTree(entry), entry);
+  }
+
+  /** Takes a pending entry from its consumer, so that others can claim it. The group must have a tree by time. */
+  nack(group: number, entry: number, times: number): void {
+    this.pending.nack(group, entry, this.ownerTree(entry), times);
+  }
+
+  /** Returns the root of the tree of the consumer that has a pending entry, or 0 if nobody has it. */
+  private ownerTree(entry: number): number {
+    const consumer = this.pending.entries.consumerOf(entry);
+    return consumer === 0 ? 0 : this.ownOf(consumer);
+  }
+
+  // ---- consumers
+
+  consumerCount(group: number): number {
+    return this.consumerTable.count(this.word(group, GROUP_CONSUMERS));
+  }
+
+  /** Returns the consumer with this name, or 0. */
+  findConsumer(group: number, buf: Buffer, start: number, end: number): number {
+    const hash = this.hasher.hash(buf, start, end);
+    return this.consumerTable.find(this.word(group, GROUP_CONSUMERS), hash, buf, start, end);
+  }
+
+  /** Creates a consumer, last seen at `nowMs`; its name must be absent. */
+  createConsumer(group: number, buf: Buffer, start: number, end: number, nowMs: number): number {
+    const hash = this.hasher.hash(buf, start, end);
+    const consumer = this.named(CONSUMER_NAME_AT, hash, buf, start, end);
+    const f64 = this.arena.f64[consumer >>> SEGMENT_SHIFT];
+    const at = (consumer & OFFSET_MASK) << 1;
+    f64[at + CONSUMER_SEEN_F64] = nowMs;
+    f64[at + CONSUMER_ACTIVE_F64] = NEVER;
+    this.arena.i32[consumer >>> SEGMENT_SHIFT][(at << 1) + CONSUMER_OWN] = this.pending.own.create();
+    this.consumerTable.insert(this.word(group, GROUP_CONSUMERS), hash, consumer);
+    return consumer;
+  }
+
+  /** Removes a consumer and its pending entries; returns their number. */
+  removeConsumer(group: number, consumer: number): number {
+    const own = this.ownOf(consumer);
+    const count = this.pending.own.count(own);
+    this.pending.removeAllOf(group, own);
+    this.consumerTable.remove(this.word(group, GROUP_CONSUMERS), this.word(consumer, 0), consumer);
+    this.arena.release(consumer);
+    return count;
+  }
+
+  consumerName(consumer: number): void {
+    this.loadName(consumer, CONSUMER_NAME_AT);
+  }
+
+  consumersByName(group: number): number[] {
+    return this.sorted(this.consumerTable, this.word(group, GROUP_CONSUMERS), CONSUMER_NAME_AT);
+  }
+
+  ownOf(consumer: number): number {
+    return this.word(consumer, CONSUMER_OWN);
+  }
+
+  ownCount(consumer: number): number {
+    return this.pending.own.count(this.ownOf(consumer));
+  }
+
+  /** Returns when the consumer last asked for entries, in unix ms. */
+  seenMs(consumer: number): number {
+    return this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64];
+  }
+
+  setSeenMs(consumer: number, ms: number): void {
+    this.arena.willChange(consumer);
+    this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_SEEN_F64] = ms;
+  }
+
+  /** Returns when the consumer last got an entry, in unix ms, or -1 if it never did. */
+  activeMs(consumer: number): number {
+    return this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64];
+  }
+
+  setActiveMs(consumer: number, ms: number): void {
+    this.arena.willChange(consumer);
+    this.arena.f64[consumer >>> SEGMENT_SHIFT][((consumer & OFFSET_MASK) << 1) + CONSUMER_ACTIVE_F64] = ms;
+  }
+
+  // ---- freeing
+
+  /** Returns any entry of a table, or 0 if it is empty. */
+  private anyOf(table: HashTable, root: number): number {
+    const found: number[] = (this.found = []);
+    for (let cursor = table.scan(root, 0, this.collect); found.length === 0 && cursor !== 0; )
+      cursor = table.scan(root, cursor, this.collect);
+    return found.length === 0 ? 0 : found[0];
+  }
+
+  /** Returns the approximate number of blocks of a group. */
+  freeEffort(group: number): number {
+    return this.pendingCount(group) + this.consumerCount(group) * 3 + GROUP_EFFORT;
+  }
+
+  /** Returns the approximate number of blocks of all groups of a table. */
+  allEffort(table: number): number {
+    let effort = 1;
+    for (const group of this.groupsByName(table)) effort += this.freeEffort(group);
+    return effort;
+  }
+
+  /** Frees up to about `budget` blocks of a group that was removed from its table. Returns false when all are freed. */
+  releaseStep(group: number, budget: number): boolean {
+    if (this.contentsStep(group, budget)) return true;
+    this.arena.release(group);
+    return false;
+  }
+
+  private contentsStep(group: number, budget: number): boolean {
+    const { arena, pending } = this;
+    const words = arena.i32[group >>> SEGMENT_SHIFT];
+    const at = (group & OFFSET_MASK) << 2;
+    const consumers = words[at + GROUP_CONSUMERS];
+    if (consumers !== 0) {
+      const consumer = this.anyOf(this.consumerTable, consumers);
+      if (consumer !== 0) {
+        if (pending.own.releaseStep(this.ownOf(consumer), budget)) return true;
+        this.consumerTable.remove(consumers, this.word(consumer, 0), consumer);
+        arena.release(consumer);
+        return true;
+      }
+      if (this.consumerTable.releaseStep(consumers, budget, this.collect)) return true;
+      arena.willChange(group);
+      words[at + GROUP_CONSUMERS] = 0;
+      return true;
+    }
+    if (words[at + GROUP_BY_TIME] !== 0) {
+      if (pending.byTime.tree.releaseStep(words[at + GROUP_BY_TIME], budget)) return true;
+      arena.willChange(group);
+      words[at + GROUP_BY_TIME] = 0;
+      return true;
+    }
+    const released = words[at + RELEASED];
+    const freed = pending.releaseEntries(words[at + GROUP_PENDING], released, budget);
+    if (freed === 0) return pending.tree.releaseStep(words[at + GROUP_PENDING], budget);
+    arena.willChange(group);
+    words[at + RELEASED] = released + freed;
+    return true;
+  }
+
+  /** Works like `releaseStep`, for a table and all its groups. */
+  releaseAllStep(table: number, budget: number): boolean {
+    const group = this.anyOf(this.groupTable, table);
+    if (group === 0) return this.groupTable.releaseStep(table, budget, this.collect);
+    if (this.contentsStep(group, budget)) return true;
+    this.unlinkGroup(table, group);
+    this.arena.release(group);
+    return true;
+  }
+
+  // ---- defragmentation
+
+  /** Moves the groups of a table, which may be 0, with all their blocks. Returns true if the next step must continue. */
+  defragment(table: number, mover: BlockMover): boolean {
+    const moveConsumer = (consumer: number): number => this.moveConsumer(consumer, mover);
+    const moveOwn = (consumer: number) => mover.moveTree(this.pending.own, mover.moveAt(consumer, CONSUMER_OWN));
+    return mover.moveTable(this.groupTable, table, mover.move, (group) =>
+      mover.inTurn(
+        () => this.movePending(group, mover),
+        () => mover.moveTree(this.pending.byTime.tree, mover.moveAt(group, GROUP_BY_TIME)),
+        () => mover.moveTable(this.consumerTable, mover.moveAt(group, GROUP_CONSUMERS), moveConsumer, moveOwn),
+      ),
+    );
+  }
+
+  private movePending(group: number, mover: BlockMover): boolean {
+    return mover.moveTree(this.pending.tree, mover.moveAt(group, GROUP_PENDING), (old) => {
+      const entry = mover.copy(old);
+      if (entry !== old) this.pending.replace(group, this.ownerTree(entry), old, entry);
+      return entry;
+    });
+  }
+
+  private moveConsumer(old: number, mover: BlockMover): number {
+    const count = this.ownCount(old);
+    const consumer = count > MAX_PENDING_TO_MOVE ? old : mover.move(old);
+    if (consumer === old) return old;
+    const { own, entries } = this.pending;
+    for (let more = own.first(this.ownOf(consumer)); more; more = own.next()) {
+      this.arena.willChange(own.entry());
+      entries.setConsumer(own.entry(), consumer);
+    }
+    mover.budget -= count;
+    return consumer;
+  }
+
+  // ---- sizes and checks
+
+  memoryBytes(group: number, samples: number): number {
+    const { arena, pending } = this;
+    let bytes = arena.blockBytes(group) + this.consumerTable.bytes(this.word(group, GROUP_CONSUMERS));
+    bytes += pending.tree.bytes(this.pendingOf(group)) + pending.entriesBytes(this.pendingCount(group));
+    const byTime = this.word(group, GROUP_BY_TIME);
+    if (byTime !== 0) bytes += pending.byTime.tree.bytes(byTime);
+    const consumers = this.consumersByName(group);
+    const looked = samples === 0 ? consumers.length : Math.min(samples, consumers.length);
+    let some = 0;
+    for (let i = 0; i < looked; i++)
+      some += arena.blockBytes(consumers[i]) + pending.own.bytes(this.ownOf(consumers[i]));
+    return bytes + (looked === 0 ? 0 : (some / looked) * consumers.length);
+  }
+
+  allBytes(table: number, samples: number): number {
+    let bytes = this.groupTable.bytes(table);
+    for (const group of this.groupsByName(table)) bytes += this.memoryBytes(group, samples);
+    return bytes;
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(table: number): void {
+    this.groupTable.check(table);
+    for (const group of this.groupsByName(table)) {
+      this.consumerTable.check(this.word(group, GROUP_CONSUMERS));
+      let owned = 0;
+      for (const consumer of this.consumersByName(group))
+        owned += this.pending.checkOwn(this.ownOf(consumer), consumer);
+      this.pending.check(group, owned);
+    }
+  }
+}

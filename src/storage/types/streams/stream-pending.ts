@@ -1,0 +1,293 @@
+/**
+ * Entries that a group has delivered and that are not acknowledged.
+ *
+ * Each entry (pending-entry.ts) is in two trees, ordered by id: that of the group (`tree`) and that of its consumer (`own`); a nacked one
+ * only in the first. A third tree can have those of the group in the order of time (pending-by-time.ts).
+ *
+ * Words of a group's block (stream-group.ts) that belong to this file: GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED, GROUP_NACKS_F64.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
+import { PendingByTime } from './pending-by-time.ts';
+import { PENDING_BYTES, PendingEntries } from './pending-entry.ts';
+import { IdOrder, type StreamId } from './stream-id.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+export const GROUP_PENDING = 8;
+/** The root of the tree by time, or 0 if the group has none. */
+export const GROUP_BY_TIME = 11;
+/** How many pending entries have no consumer. */
+export const GROUP_NACKED = 12;
+/** Number of the last XNACK. */
+const GROUP_NACKS_F64 = 7;
+/** Stands for the consumer while the group is read from RDB. No consumer has this handle. */
+const UNASSIGNED = -1;
+
+/** Works on the pending entries of any group of one arena. Reserve `growthBytes` before a delivery. */
+export class StreamPending {
+  readonly tree: OrderedTree;
+  readonly own: OrderedTree;
+  readonly entries: PendingEntries;
+  readonly byTime: PendingByTime;
+  private readonly arena: Arena;
+  private readonly order: IdOrder;
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+    this.order = new IdOrder(arena);
+    this.tree = new OrderedTree(arena, this.order);
+    this.own = new OrderedTree(arena, this.order);
+    this.entries = new PendingEntries(arena);
+    this.byTime = new PendingByTime(arena, this.entries);
+  }
+
+  private groupWord(group: number, word: number): number {
+    return this.arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + word];
+  }
+
+  treeOf(group: number): number {
+    return this.groupWord(group, GROUP_PENDING);
+  }
+
+  /** Returns the maximum bytes that `entries` deliveries may allocate. `own` is the consumer's tree, or 0 for a new one. */
+  growthBytes(entries: number, group: number, own: number): number {
+    const byTime = this.byTimeOf(group);
+    return (
+      entries * PENDING_BYTES +
+      this.tree.growthBytes(entries, this.treeOf(group)) +
+      this.own.growthBytes(entries, own) +
+      (byTime === 0 ? 0 : this.byTime.tree.growthBytes(entries, byTime))
+    );
+  }
+
+  /** Returns the pending entry with this id in a group's tree, or 0. */
+  find(tree: number, id: StreamId): number {
+    this.order.probe.copy(id);
+    if (!this.tree.seek(tree, id.treeKey(), false)) return 0;
+    const entry = this.tree.entry();
+    return id.compareWith(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2) === 0 ? entry : 0;
+  }
+
+  /** Moves the cursor of `this.tree` to the first entry from this id on, or returns false. `tree` is the root of a group's or a consumer's tree. */
+  seek(tree: number, id: StreamId): boolean {
+    this.order.probe.copy(id);
+    return this.tree.seek(tree, id.treeKey(), false);
+  }
+
+  /** Returns the number of pending entries with ids from `first` to `last`. */
+  countFrom(tree: number, first: StreamId, last: StreamId): number {
+    if (!this.seek(tree, first)) return 0;
+    const before = this.tree.rank(tree);
+    this.order.probe.copy(last);
+    const isMore = this.tree.seek(tree, last.treeKey(), true);
+    return (isMore ? this.tree.rank(tree) : this.tree.count(tree)) - before;
+  }
+
+  /** Adds an entry that is not pending yet. */
+  add(group: number, own: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
+    const key = id.treeKey();
+    const entry = this.insert(group, id, key);
+    this.own.insert(own, key, entry);
+    this.entries.setConsumer(entry, consumer);
+    this.entries.write(entry, deliveredMs, times);
+    const byTime = this.byTimeOf(group);
+    if (byTime !== 0) this.byTime.put(byTime, entry);
+    return entry;
+  }
+
+  /** Adds an entry without a consumer, behind all others that have none. The group must have a tree by time. */
+  addNacked(group: number, id: StreamId, times: number): void {
+    this.writeNacked(group, this.insert(group, id, id.treeKey()), times);
+  }
+
+  /** Creates an entry in the group's tree, and leaves its id in the probe. */
+  private insert(group: number, id: StreamId, key: number): number {
+    const entry = this.arena.allocate(PENDING_BYTES);
+    id.store(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2);
+    this.order.probe.copy(id);
+    this.tree.insert(this.treeOf(group), key, entry);
+    return entry;
+  }
+
+  /** Delivers an entry again. `fromOwn` is the tree of its current consumer, or 0 if it has none. `toOwn` is that of the new one, `consumer`. */
+  deliver(
+    group: number,
+    entry: number,
+    fromOwn: number,
+    toOwn: number,
+    consumer: number,
+    deliveredMs: number,
+    times: number,
+  ): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.arena.willChange(entry);
+    if (fromOwn !== toOwn) {
+      this.leaveConsumer(group, fromOwn, entry);
+      this.own.insert(toOwn, this.order.probe.treeKey(), entry);
+      this.entries.setConsumer(entry, consumer);
+    }
+    this.entries.write(entry, deliveredMs, times);
+    this.byTime.put(this.byTimeOf(group), entry);
+  }
+
+  /** Takes an entry from its consumer, whose tree is `own` (0 if it has no consumer). The group must have a tree by time. */
+  nack(group: number, entry: number, own: number, times: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.leaveConsumer(group, own, entry);
+    this.arena.willChange(entry);
+    this.writeNacked(group, entry, times);
+  }
+
+  private writeNacked(group: number, entry: number, times: number): void {
+    const { arena } = this;
+    arena.willChange(group);
+    const number = ++arena.f64[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 1) + GROUP_NACKS_F64];
+    arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + GROUP_NACKED]++;
+    this.entries.setConsumer(entry, 0);
+    this.entries.write(entry, number, times);
+    this.byTime.put(this.byTimeOf(group), entry);
+  }
+
+  /** Removes an entry from its consumer's tree `own` (0 if it has no consumer), and leaves its id in the probe. */
+  private leaveConsumer(group: number, own: number, entry: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    if (own === 0) {
+      this.arena.willChange(group);
+      this.arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + GROUP_NACKED]--;
+    } else if (this.own.remove(own, probe.treeKey()) !== entry) {
+      throw new Error('stream: an entry is not pending with its consumer');
+    }
+  }
+
+  /** Removes a pending entry and frees it. `own` is the tree of its consumer, or 0 if it has none. */
+  remove(group: number, own: number, entry: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.leaveConsumer(group, own, entry);
+    if (this.tree.remove(this.treeOf(group), this.order.probe.treeKey()) !== entry)
+      throw new Error('stream: a pending entry is missing in the tree of its group');
+    this.arena.release(entry);
+  }
+
+  /**
+   * Puts the copy of an entry into its consumer's tree `own` (0 if it has no consumer) and the tree by time, and frees the old block. The
+   * caller updates the group's tree.
+   */
+  replace(group: number, own: number, old: number, entry: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    if (own !== 0) this.own.replaceEntry(own, probe.treeKey(), entry);
+    this.byTime.replace(this.byTimeOf(group), entry);
+    this.arena.release(old);
+  }
+
+  /** Removes all pending entries of a consumer, and frees its tree. */
+  removeAllOf(group: number, own: number): void {
+    const { order, arena } = this;
+    const tree = this.treeOf(group);
+    if (this.own.first(own)) {
+      do {
+        const entry = this.own.entry();
+        this.byTime.take(this.byTimeOf(group), entry);
+        this.entries.loadId(entry, order.probe);
+        this.tree.remove(tree, order.probe.treeKey());
+        arena.release(entry);
+      } while (this.own.next());
+    }
+    while (this.own.releaseStep(own, 1024));
+  }
+
+  /** Frees up to `budget` entries from rank `from` on, without changing the tree. Returns how many. */
+  releaseEntries(tree: number, from: number, budget: number): number {
+    if (!this.tree.seekRank(tree, from)) return 0;
+    let freed = 0;
+    do {
+      this.arena.release(this.tree.entry());
+      freed++;
+    } while (freed < budget && this.tree.next());
+    return freed;
+  }
+
+  // ---- RDB lists the entries of a group first, and their consumers later
+
+  /** Adds an entry that is not pending yet. The group must not be used until `assign` or `assignNacked` has taken it. */
+  addUnassigned(group: number, id: StreamId, deliveredMs: number, times: number): void {
+    const entry = this.insert(group, id, id.treeKey());
+    this.entries.setConsumer(entry, UNASSIGNED);
+    this.entries.write(entry, deliveredMs, times);
+  }
+
+  /** Returns the unassigned entry with this id, or 0 if there is none. */
+  findUnassigned(group: number, id: StreamId): number {
+    const entry = this.find(this.treeOf(group), id);
+    return entry !== 0 && this.entries.consumerOf(entry) === UNASSIGNED ? entry : 0;
+  }
+
+  /** Gives an unassigned entry to `consumer`, whose tree is `own`. */
+  assign(entry: number, own: number, consumer: number): void {
+    const { probe } = this.order;
+    this.entries.loadId(entry, probe);
+    this.own.insert(own, probe.treeKey(), entry);
+    this.arena.willChange(entry);
+    this.entries.setConsumer(entry, consumer);
+  }
+
+  /** Makes an unassigned entry nacked, behind all other nacked ones. The group must have a tree by time. */
+  assignNacked(group: number, entry: number): void {
+    this.byTime.take(this.byTimeOf(group), entry);
+    this.arena.willChange(entry);
+    this.writeNacked(group, entry, this.entries.times(entry));
+  }
+
+  // ---- the tree by time
+
+  /** Returns the root of the tree by time, or 0 if the group has none. */
+  byTimeOf(group: number): number {
+    return this.groupWord(group, GROUP_BY_TIME);
+  }
+
+  /** Returns the maximum bytes that `openByTime` and `more` deliveries after it may allocate for that tree, or 0 if it exists already. */
+  byTimeBytes(group: number, more: number): number {
+    const count = this.tree.count(this.treeOf(group));
+    return this.byTimeOf(group) === 0 ? this.byTime.tree.growthBytes(count + more, 0) : 0;
+  }
+
+  /** Returns the root of the tree by time, and builds the tree if there is none. */
+  openByTime(group: number): number {
+    const present = this.byTimeOf(group);
+    if (present !== 0) return present;
+    const root = this.byTime.create(this.treeOf(group));
+    this.arena.willChange(group);
+    return (this.arena.i32[group >>> SEGMENT_SHIFT][((group & OFFSET_MASK) << 2) + GROUP_BY_TIME] = root);
+  }
+
+  // ---- sizes and checks
+
+  entriesBytes(entries: number): number {
+    return entries * PENDING_BYTES;
+  }
+
+  /** Throws if an entry in a consumer's tree belongs to another consumer. Returns the number of entries. */
+  checkOwn(own: number, consumer: number): number {
+    let count = 0;
+    this.own.check(own, (_key, entry) => {
+      if (this.entries.consumerOf(entry) !== consumer) throw new Error('stream: a pending entry with another consumer');
+      count++;
+    });
+    return count;
+  }
+
+  /** Throws if a group's trees are damaged, or if its consumers do not have `owned` entries. */
+  check(group: number, owned: number): void {
+    let nacked = 0;
+    this.tree.check(this.treeOf(group), (key, entry) => {
+      this.entries.loadId(entry, this.order.probe);
+      if (this.order.probe.treeKey() !== key) throw new Error('stream: a pending entry under another key');
+      if (this.entries.consumerOf(entry) === 0) nacked++;
+    });
+    const count = this.tree.count(this.treeOf(group));
+    if (nacked !== this.groupWord(group, GROUP_NACKED)) throw new Error('stream: wrong number of nacked entries');
+    if (count !== owned + nacked) throw new Error('stream: a pending entry is missing in the tree of its consumer');
+    if (this.byTimeOf(group) !== 0) this.byTime.check(this.byTimeOf(group), count);
+  }
+}

@@ -1,0 +1,369 @@
+/**
+ * Idempotent producers: which entries of a stream were added under which id of their producer, so that XADD can tell a repetition.
+ *
+ *   root (48 bytes)  | duration s | max ids  | table | first producer | last producer | ids | added f64 | duplicates f64 | - |
+ *                      0            1          2       3                4               5     6           8                10
+ *   table            hash table of the producers by name
+ *   producer         | hash | name bytes | table of ids | first id | last id | previous | next | - | name from byte 32
+ *                      0      1            2              3          4         5          6
+ *   id               | hash | bytes | previous | next | id of the entry, 4 words | the id from byte 32
+ *                      0      1       2          3      4
+ *
+ * An id counts for `duration` seconds from the time in the id of its entry. `max ids` applies to each producer.
+ *
+ * Invariant 1: both chains are in the order of adding. A producer moves to the end of its chain with each new id.
+ * Invariant 2: no producer is without an id.
+ */
+
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
+import type { StreamId } from './stream-id.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+/** The longest name of a producer and the longest id, in bytes. */
+export const MAX_PRODUCER_ID_BYTES = 0xfffffe;
+/** What RDB files hold for a stream that never had producers: default settings, no producers, no ids added, no repetitions. */
+export const NO_PRODUCERS: readonly number[] = [100, 100, 0, 0, 0];
+/** The maximum values of the settings. */
+export const MAX_IDMP_DURATION_S = 86_400;
+export const MAX_IDMP_IDS = 10_000;
+const ROOT_BYTES = 48;
+export const PRODUCERS_DURATION = 0;
+export const PRODUCERS_MAX_IDS = 1;
+export const PRODUCERS_TABLE = 2;
+export const FIRST_PRODUCER = 3;
+const LAST_PRODUCER = 4;
+const IDS = 5;
+export const IDS_ADDED_F64 = 3;
+export const DUPLICATES_F64 = 4;
+export const PRODUCER_IDS = 2;
+export const PRODUCER_FIRST_ID = 3;
+const PRODUCER_LAST_ID = 4;
+const PRODUCER_PREVIOUS = 5;
+export const NEXT_PRODUCER = 6;
+const PREVIOUS_ID = 2;
+export const NEXT_ID = 3;
+export const ID_OF_ENTRY = 4;
+export const PRODUCER_NAME_AT = 32;
+const TWO_32 = 4294967296;
+/** Expired ids that each new id frees, so that they do not pile up. */
+const FREED_PER_ID = 4;
+
+/** Works on the producers of any stream of one arena, named by their root. Reserve `growthBytes` before `add`. */
+export class StreamProducers {
+  private readonly table: HashTable;
+  private readonly arena: Arena;
+  private readonly hasher: HalfSipHash;
+
+  constructor(arena: Arena, hasher: HalfSipHash) {
+    this.arena = arena;
+    this.hasher = hasher;
+    this.table = new HashTable(arena, PRODUCER_NAME_AT, PRODUCER_NAME_AT);
+  }
+
+  create(duration: number, maxIds: number): number {
+    const root = this.arena.allocate(ROOT_BYTES);
+    const at = (root & OFFSET_MASK) << 2;
+    this.arena.i32[root >>> SEGMENT_SHIFT].fill(0, at, at + ROOT_BYTES / 4);
+    this.setWord(root, PRODUCERS_TABLE, this.table.create());
+    this.setWord(root, PRODUCERS_DURATION, duration);
+    this.setWord(root, PRODUCERS_MAX_IDS, maxIds);
+    return root;
+  }
+
+  private word(h: number, word: number): number {
+    return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word];
+  }
+
+  /** Writes a word. The caller has called willChange, or the block is new. */
+  private setWord(h: number, word: number, value: number): void {
+    this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + word] = value;
+  }
+
+  private change(h: number, word: number, value: number): void {
+    this.arena.willChange(h);
+    this.setWord(h, word, value);
+  }
+
+  // ---- settings and counts
+
+  /** Returns the seconds for which an id counts. */
+  duration(root: number): number {
+    return this.word(root, PRODUCERS_DURATION);
+  }
+
+  maxIds(root: number): number {
+    return this.word(root, PRODUCERS_MAX_IDS);
+  }
+
+  /** Returns how many ids were ever added, or found again. `which` is IDS_ADDED_F64 or DUPLICATES_F64. */
+  total(root: number, which: number): number {
+    return this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which];
+  }
+
+  addToTotal(root: number, which: number, by: number): void {
+    this.arena.willChange(root);
+    this.arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + which] += by;
+  }
+
+  /** Counts the producers and their ids that are not older than `sinceMs`, into `out`. */
+  countSince(root: number, sinceMs: number, out: { producers: number; ids: number }): void {
+    out.producers = out.ids = 0;
+    for (
+      let producer = this.word(root, FIRST_PRODUCER);
+      producer !== 0;
+      producer = this.word(producer, NEXT_PRODUCER)
+    ) {
+      let ids = this.table.count(this.word(producer, PRODUCER_IDS));
+      let id = this.word(producer, PRODUCER_FIRST_ID);
+      for (; id !== 0 && this.msOf(id) < sinceMs; id = this.word(id, NEXT_ID)) ids--;
+      if (ids === 0) continue;
+      out.producers++;
+      out.ids += ids;
+    }
+  }
+
+  // ---- ids
+
+  /** Returns the time in the id of the entry. */
+  private msOf(id: number): number {
+    return (this.word(id, ID_OF_ENTRY) >>> 0) * TWO_32 + (this.word(id, ID_OF_ENTRY + 1) >>> 0);
+  }
+
+  private findProducer(root: number, name: Buffer): number {
+    return this.table.find(
+      this.word(root, PRODUCERS_TABLE),
+      this.hasher.hash(name, 0, name.length),
+      name,
+      0,
+      name.length,
+    );
+  }
+
+  /** Loads the id of the entry that the producer has added under `id`. Returns false if there is none, or if it is older than `sinceMs`. */
+  find(root: number, name: Buffer, id: Buffer, sinceMs: number, entryId: StreamId): boolean {
+    const producer = this.findProducer(root, name);
+    if (producer === 0) return false;
+    const found = this.findId(producer, id);
+    if (found === 0 || this.msOf(found) < sinceMs) return false;
+    entryId.load(this.arena.i32[found >>> SEGMENT_SHIFT], ((found & OFFSET_MASK) << 2) + ID_OF_ENTRY);
+    return true;
+  }
+
+  private findId(producer: number, id: Buffer): number {
+    const ids = this.word(producer, PRODUCER_IDS);
+    return this.table.find(ids, this.hasher.hash(id, 0, id.length), id, 0, id.length);
+  }
+
+  /** Returns the maximum bytes that `create` may allocate. */
+  creationBytes(): number {
+    return ROOT_BYTES + this.table.growthBytes(0, 0);
+  }
+
+  /** Returns the maximum bytes that `add` may allocate. `root` 0 means that `create` comes first. */
+  growthBytes(root: number, name: Buffer, id: Buffer): number {
+    const producers = root === 0 ? 0 : this.word(root, PRODUCERS_TABLE);
+    const blocks = 2 * PRODUCER_NAME_AT + name.length + id.length;
+    return this.creationBytes() + blocks + this.table.growthBytes(producers, 1) + this.table.growthBytes(0, 1);
+  }
+
+  /**
+   * Records that the producer has added the entry `entryId` under `id`, replacing an earlier record of this id. Frees its oldest ids if it
+   * has more than `max`, and some ids that are older than `sinceMs`.
+   */
+  add(root: number, name: Buffer, id: Buffer, entryId: StreamId, max: number, sinceMs: number): void {
+    let producer = this.findProducer(root, name);
+    if (producer !== 0) {
+      const old = this.findId(producer, id);
+      if (old !== 0) this.removeId(root, producer, old);
+    }
+    if (producer === 0) {
+      producer = this.named(name);
+      this.setWord(producer, PRODUCER_IDS, this.table.create());
+      this.table.insert(this.word(root, PRODUCERS_TABLE), this.word(producer, 0), producer);
+    } else {
+      this.unlinkProducer(root, producer);
+    }
+    this.linkProducer(root, producer);
+    this.addId(root, producer, id, entryId);
+    while (this.table.count(this.word(producer, PRODUCER_IDS)) > max)
+      this.removeId(root, producer, this.word(producer, PRODUCER_FIRST_ID));
+    this.freeOld(root, producer, sinceMs);
+  }
+
+  private addId(root: number, producer: number, id: Buffer, entryId: StreamId): void {
+    const block = this.named(id);
+    entryId.store(this.arena.i32[block >>> SEGMENT_SHIFT], ((block & OFFSET_MASK) << 2) + ID_OF_ENTRY);
+    const last = this.word(producer, PRODUCER_LAST_ID);
+    this.setWord(block, PREVIOUS_ID, last);
+    this.arena.willChange(producer);
+    if (last === 0) this.setWord(producer, PRODUCER_FIRST_ID, block);
+    else this.change(last, NEXT_ID, block);
+    this.setWord(producer, PRODUCER_LAST_ID, block);
+    this.table.insert(this.word(producer, PRODUCER_IDS), this.word(block, 0), block);
+    this.change(root, IDS, this.word(root, IDS) + 1);
+  }
+
+  /** Frees some ids that are older than `sinceMs`, those of the producers first that have been silent for longest. */
+  private freeOld(root: number, present: number, sinceMs: number): void {
+    for (let left = FREED_PER_ID; left > 0; left--) {
+      const producer = this.word(root, FIRST_PRODUCER);
+      const id = this.word(producer, PRODUCER_FIRST_ID);
+      if (this.msOf(id) >= sinceMs) return;
+      this.removeId(root, producer, id);
+      if (this.word(producer, PRODUCER_FIRST_ID) === 0) this.removeProducer(root, producer);
+      if (producer === present) return;
+    }
+  }
+
+  private removeId(root: number, producer: number, id: number): void {
+    const previous = this.word(id, PREVIOUS_ID);
+    const next = this.word(id, NEXT_ID);
+    this.arena.willChange(producer);
+    if (previous === 0) this.setWord(producer, PRODUCER_FIRST_ID, next);
+    else this.change(previous, NEXT_ID, next);
+    if (next === 0) this.setWord(producer, PRODUCER_LAST_ID, previous);
+    else this.change(next, PREVIOUS_ID, previous);
+    this.table.remove(this.word(producer, PRODUCER_IDS), this.word(id, 0), id);
+    this.arena.release(id);
+    this.change(root, IDS, this.word(root, IDS) - 1);
+  }
+
+  // ---- producers
+
+  private linkProducer(root: number, producer: number): void {
+    const last = this.word(root, LAST_PRODUCER);
+    this.arena.willChange(root);
+    this.change(producer, PRODUCER_PREVIOUS, last);
+    this.setWord(producer, NEXT_PRODUCER, 0);
+    if (last === 0) this.setWord(root, FIRST_PRODUCER, producer);
+    else this.change(last, NEXT_PRODUCER, producer);
+    this.setWord(root, LAST_PRODUCER, producer);
+  }
+
+  private unlinkProducer(root: number, producer: number): void {
+    const previous = this.word(producer, PRODUCER_PREVIOUS);
+    const next = this.word(producer, NEXT_PRODUCER);
+    this.arena.willChange(root);
+    if (previous === 0) this.setWord(root, FIRST_PRODUCER, next);
+    else this.change(previous, NEXT_PRODUCER, next);
+    if (next === 0) this.setWord(root, LAST_PRODUCER, previous);
+    else this.change(next, PRODUCER_PREVIOUS, previous);
+  }
+
+  /** Frees a producer without ids. */
+  private removeProducer(root: number, producer: number): void {
+    this.unlinkProducer(root, producer);
+    this.table.remove(this.word(root, PRODUCERS_TABLE), this.word(producer, 0), producer);
+    while (this.table.releaseStep(this.word(producer, PRODUCER_IDS), FREED_PER_ID, ignore));
+    this.arena.release(producer);
+  }
+
+  /** Allocates a block with its hash and name; the words between them are 0. */
+  private named(name: Buffer): number {
+    const { arena } = this;
+    const h = arena.allocate(PRODUCER_NAME_AT + name.length);
+    const at = (h & OFFSET_MASK) << 2;
+    arena.i32[h >>> SEGMENT_SHIFT].fill(0, at, at + PRODUCER_NAME_AT / 4);
+    this.setWord(h, 0, this.hasher.hash(name, 0, name.length));
+    this.setWord(h, 1, name.length);
+    copyInto(arena.buf[h >>> SEGMENT_SHIFT], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
+    return h;
+  }
+
+  // ---- defragmentation
+
+  /** Moves the producers and their ids. `root` may be 0. Returns true if the next step must continue. */
+  defragment(root: number, mover: BlockMover): boolean {
+    if (root === 0) return false;
+    const moveIds = (producer: number): boolean =>
+      mover.moveTable(this.table, mover.moveAt(producer, PRODUCER_IDS), (id) => this.moveId(producer, id, mover));
+    const table = mover.moveAt(root, PRODUCERS_TABLE);
+    return mover.moveTable(this.table, table, (producer) => this.moveProducer(root, producer, mover), moveIds);
+  }
+
+  private moveProducer(root: number, old: number, mover: BlockMover): number {
+    const producer = mover.move(old);
+    if (producer === old) return old;
+    const previous = this.word(producer, PRODUCER_PREVIOUS);
+    const next = this.word(producer, NEXT_PRODUCER);
+    if (previous === 0) this.change(root, FIRST_PRODUCER, producer);
+    else this.change(previous, NEXT_PRODUCER, producer);
+    if (next === 0) this.change(root, LAST_PRODUCER, producer);
+    else this.change(next, PRODUCER_PREVIOUS, producer);
+    return producer;
+  }
+
+  private moveId(producer: number, old: number, mover: BlockMover): number {
+    const id = mover.move(old);
+    if (id === old) return old;
+    const previous = this.word(id, PREVIOUS_ID);
+    const next = this.word(id, NEXT_ID);
+    if (previous === 0) this.change(producer, PRODUCER_FIRST_ID, id);
+    else this.change(previous, NEXT_ID, id);
+    if (next === 0) this.change(producer, PRODUCER_LAST_ID, id);
+    else this.change(next, PREVIOUS_ID, id);
+    return id;
+  }
+
+  // ---- sizes, freeing, checks
+
+  /** Returns the approximate number of blocks. */
+  freeEffort(root: number): number {
+    return this.word(root, IDS) + this.table.count(this.word(root, PRODUCERS_TABLE)) * 3 + 2;
+  }
+
+  /** Frees up to about `budget` blocks. Returns false when all are freed. */
+  releaseStep(root: number, budget: number): boolean {
+    const producer = this.word(root, FIRST_PRODUCER);
+    if (producer === 0) {
+      if (this.table.releaseStep(this.word(root, PRODUCERS_TABLE), budget, ignore)) return true;
+      this.arena.release(root);
+      return false;
+    }
+    for (; budget > 0; budget--) {
+      const id = this.word(producer, PRODUCER_FIRST_ID);
+      if (id === 0) {
+        this.removeProducer(root, producer);
+        return true;
+      }
+      this.removeId(root, producer, id);
+    }
+    return true;
+  }
+
+  memoryBytes(root: number): number {
+    const { arena, table } = this;
+    let bytes = arena.blockBytes(root) + table.bytes(this.word(root, PRODUCERS_TABLE));
+    const producer = this.word(root, LAST_PRODUCER);
+    if (producer === 0) return bytes;
+    const idBytes = arena.blockBytes(this.word(producer, PRODUCER_LAST_ID));
+    const producerBytes = arena.blockBytes(producer) + table.bytes(this.word(producer, PRODUCER_IDS));
+    bytes += idBytes * this.word(root, IDS) + producerBytes * table.count(this.word(root, PRODUCERS_TABLE));
+    return bytes;
+  }
+
+  /** Throws on a broken invariant. For tests and DEBUG. */
+  check(root: number): void {
+    this.table.check(this.word(root, PRODUCERS_TABLE));
+    let producers = 0;
+    let ids = 0;
+    for (let producer = this.word(root, FIRST_PRODUCER); producer !== 0; producers++) {
+      const own = this.word(producer, PRODUCER_IDS);
+      this.table.check(own);
+      let count = 0;
+      for (let id = this.word(producer, PRODUCER_FIRST_ID); id !== 0; id = this.word(id, NEXT_ID)) count++;
+      if (count === 0 || count !== this.table.count(own)) throw new Error('stream: ids of a producer are missing');
+      ids += count;
+      producer = this.word(producer, NEXT_PRODUCER);
+    }
+    if (producers !== this.table.count(this.word(root, PRODUCERS_TABLE)))
+      throw new Error('stream: a producer is missing');
+    if (ids !== this.word(root, IDS)) throw new Error('stream: wrong number of ids of producers');
+  }
+}
+
+const ignore = (): void => {};

@@ -1,0 +1,57 @@
+/**
+ * Computes how many nodes the radix tree of Redis would have for a stream, because XINFO reports it. Its keys are the 16-byte first ids of
+ * the stream's nodes.
+ *
+ * Such a tree has a node at each branching (`partings`), one for each run of one or more bytes between two branchings, and one for the end
+ * of each key.
+ */
+import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
+import type { StreamId } from './stream-id.ts';
+import type { StreamNodes } from './stream-node.ts';
+
+const KEY_BYTES = 16;
+
+/** Writes the id as the bytes that Redis sorts by: high bytes first. */
+function writeKey(id: StreamId, to: Buffer): void {
+  to.writeUInt32BE(id.msHigh, 0);
+  to.writeUInt32BE(id.msLow, 4);
+  to.writeUInt32BE(id.seqHigh, 8);
+  to.writeUInt32BE(id.seqLow, 12);
+}
+
+/** Returns the number of nodes in Redis's radix tree for this stream. Overwrites `id` and moves the cursor of `tree`. */
+export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNodes, id: StreamId): number {
+  if (!tree.first(nodesRoot)) return 1;
+  let last = Buffer.alloc(KEY_BYTES);
+  let next = Buffer.alloc(KEY_BYTES);
+  nodes.firstId(tree.entry(), id);
+  writeKey(id, last);
+  // These are the depths of the branchings on the way to the last key, and -1 for the root.
+  const partings = [-1];
+  let count = 1;
+  while (tree.next()) {
+    nodes.firstId(tree.entry(), id);
+    writeKey(id, next);
+    let shared = 0;
+    while (last[shared] === next[shared]) shared++;
+    // The end of the key is one more node.
+    count += 1 + close(partings, shared, KEY_BYTES);
+    [last, next] = [next, last];
+  }
+  return count + close(partings, -1, KEY_BYTES);
+}
+
+/** Goes back from the end of the last key to depth `shared`, where the next key branches off. Returns the number of nodes on that way. */
+function close(partings: number[], shared: number, end: number): number {
+  let count = 0;
+  let below = end;
+  while (partings[partings.length - 1] > shared) {
+    const parting = partings.pop()!;
+    count += (below > parting + 1 ? 1 : 0) + (below < end ? 1 : 0);
+    below = parting;
+  }
+  const top = partings[partings.length - 1];
+  if (shared < 0) return count + (below > 0 ? 1 : 0) + (below < end ? 1 : 0);
+  if (top !== shared) partings.push(shared);
+  return count + (below > shared + 1 ? 1 : 0) + (below < end ? 1 : 0);
+}

@@ -1,0 +1,119 @@
+/**
+ * Trims a stream entry by entry, where whole nodes cannot be freed unseen: some entries have to stay, or each deleted one is reported. For
+ * XADD and XTRIM with DELREF or ACKED.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { StreamId } from './stream-id.ts';
+import { StreamIdList } from './stream-id-list.ts';
+import { DELETED } from './stream-node.ts';
+import { type Streams, TRIM } from './stream-value.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+
+const ZERO_ID = new StreamId();
+const MAX_ID = new StreamId();
+MAX_ID.setMax();
+
+/** Decides which entries are deleted. The methods are called with ascending ids. */
+export interface TrimJudge {
+  /** Returns true if the entry `id` is to be deleted now. */
+  takes(id: StreamId): boolean;
+  /** Returns true if the judge keeps all entries from `id` on. */
+  keepsFrom(id: StreamId): boolean;
+  /** Returns true if the judge is certain to keep all `entries` entries with ids from `first` to `last`. */
+  keepsRange(first: StreamId, last: StreamId, entries: number): boolean;
+}
+
+/** Trims a stream and asks a TrimJudge about each entry. One object serves many commands. */
+export class SelectiveTrim {
+  /** The deleted entries that had an older one before them. */
+  readonly holes = new StreamIdList();
+  private readonly first = new StreamId();
+  private readonly last = new StreamId();
+  /** Nodes with deleted entries, and the number of these. */
+  private readonly nodes: number[] = [];
+  private readonly marks: number[] = [];
+
+  /**
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`, as far as the judge takes them. `way` is one of TRIM. Stops
+   * before a node that might take the number over `limit` (0 means no limit). Returns how many were deleted.
+   *
+   * As in Redis, the node that has more entries than are left to delete is the last one, also if the judge keeps some of them. A Redis master
+   * sends the command as it came, so its replica must stop at the same entry.
+   */
+  run(
+    arena: Arena,
+    streams: Streams,
+    root: number,
+    way: number,
+    maxLength: number,
+    minId: StreamId,
+    limit: number,
+    judge: TrimJudge,
+  ): number {
+    const { cursor } = streams;
+    this.nodes.length = this.marks.length = 0;
+    this.holes.clear();
+    let left = way === TRIM.maxLength ? streams.length(root) - maxLength : Number.POSITIVE_INFINITY;
+    let deleted = 0;
+    let anyKept = false;
+    let node = 0;
+    let isLastNode = false;
+    cursor.begin(streams.nodesOf(root), ZERO_ID, MAX_ID, false);
+    while (left > 0 && cursor.next()) {
+      const { id } = cursor;
+      if ((way === TRIM.minId && id.compare(minId) >= 0) || judge.keepsFrom(id)) break;
+      if (cursor.node !== node) {
+        if (isLastNode) break;
+        node = cursor.node;
+        streams.nodes.openMaster(node);
+        isLastNode = streams.nodes.live > left;
+        if (limit !== 0 && deleted + streams.nodes.live > limit) break;
+        if (this.keepsNode(streams, node, judge)) {
+          anyKept = true;
+          cursor.skipNode();
+          continue;
+        }
+      }
+      if (!judge.takes(id)) {
+        anyKept = true;
+        continue;
+      }
+      this.mark(arena, node, cursor.flagsAt);
+      if (anyKept) this.holes.add(id);
+      left--;
+      deleted++;
+    }
+    for (let i = 0; i < this.nodes.length; i++) streams.settleMarked(root, this.nodes[i], this.marks[i]);
+    if (deleted > 0) streams.settleTrim(root, deleted, this.lastHole());
+    return deleted;
+  }
+
+  /** Returns true if the judge keeps the whole node. Its master entry must be open. */
+  private keepsNode(streams: Streams, node: number, judge: TrimJudge): boolean {
+    const { live, deleted } = streams.nodes;
+    // Groups may still refer to deleted entries.
+    if (deleted > 0) return false;
+    streams.nodes.firstId(node, this.first);
+    streams.lastIdOf(node, this.last);
+    return judge.keepsRange(this.first, this.last, live);
+  }
+
+  private mark(arena: Arena, node: number, flagsAt: number): void {
+    const last = this.nodes.length - 1;
+    if (this.nodes[last] === node) {
+      this.marks[last]++;
+    } else {
+      arena.willChange(node);
+      this.nodes.push(node);
+      this.marks.push(1);
+    }
+    arena.u8[node >>> SEGMENT_SHIFT][flagsAt] |= DELETED;
+  }
+
+  private lastHole(): StreamId {
+    const { holes, last } = this;
+    if (holes.count === 0) return ZERO_ID;
+    holes.load(holes.count - 1, last);
+    return last;
+  }
+}

@@ -1,0 +1,188 @@
+/**
+ * A thread of the latch stress tests. In every round it takes some latches, checks and changes plain numbers that they protect, and
+ * releases them. It fails if it is not woken within lostMs.
+ */
+import { parentPort, workerData } from 'node:worker_threads';
+import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
+import { acquireAllOrBusy, enqueueAll, LATCH_WORDS, Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
+import { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
+
+export interface LatchJob {
+  me: number;
+  threads: number;
+  latchCount: number;
+  latchMemory: SharedArrayBuffer;
+  doorbellMemory: SharedArrayBuffer;
+  priorityMemory: SharedArrayBuffer;
+  /** Per latch 16 plain Int32 that must always be equal. */
+  dataMemory: SharedArrayBuffer;
+  /** Int32: number of threads that are ready. */
+  startMemory: SharedArrayBuffer;
+  /** blocking: waits in waitSync. events: waits in its event loop. */
+  style: 'blocking' | 'events';
+  /** Latches of one round: all, one at random, or a random set. */
+  pick: 'all' | 'one' | 'some';
+  /** Failures before it requests priority; Infinity = never. */
+  failuresBeforePriority: number;
+  spinMicros: number;
+  holdSpins: number;
+  runMs: number;
+  lostMs: number;
+}
+
+export interface LatchReport {
+  rounds: number;
+  /** Rounds × latches of the round, per latch. */
+  perLatch: number[];
+  sleeps: number;
+  turns: number;
+  longestWaitMs: number;
+  maxFailures: number;
+}
+
+export const DATA_WORDS = 16;
+
+const job = workerData as LatchJob;
+const doorbells: Doorbell[] = [];
+const doorbellWords = new Int32Array(job.doorbellMemory);
+for (let t = 0; t <= job.threads; t++) doorbells.push(new Doorbell(doorbellWords, t * DOORBELL_WORDS));
+const bell = doorbells[job.me];
+const latchWords = new Int32Array(job.latchMemory);
+const latches: Latch[] = [];
+for (let i = 0; i < job.latchCount; i++) latches.push(new Latch(latchWords, i * LATCH_WORDS, job.me, doorbells));
+const latchPriority = new LatchPriority(new Int32Array(job.priorityMemory), 0, job.me, doorbells);
+const data = new Int32Array(job.dataMemory);
+
+const report: LatchReport = {
+  rounds: 0,
+  perLatch: latches.map(() => 0),
+  sleeps: 0,
+  turns: 0,
+  longestWaitMs: 0,
+  maxFailures: 0,
+};
+const chosen: Latch[] = [];
+const chosenIndexes: number[] = [];
+let failures = 0;
+let waitingSinceMs = 0;
+
+function choose(): void {
+  chosen.length = 0;
+  chosenIndexes.length = 0;
+  const one = Math.floor(Math.random() * latches.length);
+  for (let i = 0; i < latches.length; i++) {
+    if (job.pick === 'all' || i === one || (job.pick === 'some' && Math.random() < 0.5)) {
+      chosen.push(latches[i]);
+      chosenIndexes.push(i);
+    }
+  }
+}
+
+/** Returns true if all chosen latches are held. Otherwise none is held, and the thread will be woken. */
+function acquire(): boolean {
+  if (failures === 0 && acquireAllOrBusy(chosen, chosen.length, job.spinMicros) === -1) return true;
+  failures++;
+  if (failures > job.failuresBeforePriority) {
+    if (!latchPriority.request()) return false;
+    latchPriority.want(chosen, chosen.length);
+  }
+  if (!enqueueAll(chosen, chosen.length, bell)) return false;
+  if (latchPriority.mine()) {
+    latchPriority.end();
+    report.turns++;
+  }
+  return true;
+}
+
+function useAndRelease(): void {
+  for (const index of chosenIndexes) {
+    const base = index * DATA_WORDS;
+    const before = data[base];
+    for (let w = 0; w < DATA_WORDS; w++) {
+      if (data[base + w] !== before)
+        throw new Error(`latch ${index} is held by two: word ${w} is ${data[base + w]}, not ${before}`);
+      data[base + w] = before + 1;
+    }
+    for (let n = 0; n < job.holdSpins; n++) Atomics.pause();
+    report.perLatch[index]++;
+  }
+  releaseAll(chosen, chosen.length);
+  report.rounds++;
+  report.maxFailures = Math.max(report.maxFailures, failures);
+  failures = 0;
+}
+
+/** Starts measuring the wait at the first sleep of a round. */
+function recordWait(): void {
+  report.sleeps++;
+  if (waitingSinceMs === 0) waitingSinceMs = performance.now();
+}
+function recordThrough(): void {
+  if (waitingSinceMs === 0) return;
+  report.longestWaitMs = Math.max(report.longestWaitMs, performance.now() - waitingSinceMs);
+  waitingSinceMs = 0;
+}
+
+/** All threads start together, or the first one would run alone. */
+function startTogether(): number {
+  const start = new Int32Array(job.startMemory);
+  Atomics.add(start, 0, 1);
+  Atomics.notify(start, 0);
+  for (let ready = Atomics.load(start, 0); ready < job.threads; ready = Atomics.load(start, 0))
+    Atomics.wait(start, 0, ready, 50);
+  return performance.now() + job.runMs;
+}
+
+function runBlocking(): void {
+  const endMs = startTogether();
+  for (;;) {
+    if ((report.rounds & 63) === 0 && performance.now() >= endMs) break;
+    choose();
+    while (!acquire()) {
+      recordWait();
+      if (!bell.waitSync(job.lostMs)) throw new Error(`thread ${job.me}: lost wake-up after ${report.rounds} rounds`);
+    }
+    recordThrough();
+    useAndRelease();
+  }
+  finish();
+}
+
+function runEvents(): void {
+  const endMs = startTogether();
+  let waiting = false;
+  let roundsSeen = -1;
+  const watchdog = setInterval(() => {
+    if (report.rounds === roundsSeen) throw new Error(`thread ${job.me}: lost wake-up after ${report.rounds} rounds`);
+    roundsSeen = report.rounds;
+  }, job.lostMs);
+  bell.listen(() => {
+    for (let n = 0; n < 50; n++) {
+      if (!waiting) choose();
+      waiting = !acquire();
+      if (waiting) {
+        recordWait();
+        return false;
+      }
+      recordThrough();
+      useAndRelease();
+    }
+    if (performance.now() < endMs) return true;
+    clearInterval(watchdog);
+    bell.close();
+    finish();
+    return false;
+  });
+}
+
+/** A place in the priority queue must be given up properly, or all threads behind it wait forever. */
+function finish(): void {
+  parentPort!.postMessage(report);
+  while (latchPriority.requested()) {
+    if (latchPriority.request()) latchPriority.end();
+    else if (!bell.waitSync(job.lostMs)) throw new Error(`thread ${job.me}: no priority`);
+  }
+}
+
+if (job.style === 'blocking') runBlocking();
+else runEvents();
