@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
-import { banned, CODE_DIRECTORIES, misshapen, projectSources, ruleNames, unknownRules } from './house-rules.ts';
-import { upwardImports } from './layers.ts';
+import { banned, CODE_DIRECTORIES, crowdedDirectories, longComments, misshapen, projectSources, undocumented, ruleNames, unknownRules } from './house-rules.ts';
+import { filesInCircles, upwardImports } from './layers.ts';
 
 const sources = projectSources(PROJECT_DIRECTORY);
 const MADE_BY_USE = ['node_modules', 'dist', 'data', 'appendonlydir'];
@@ -39,6 +39,24 @@ describe('the project', () => {
     expect(sources.flatMap(misshapen)).toEqual([]);
   });
 
+  test('the API of commands has no circle of imports, except between a session and the interfaces of its services', () => {
+    const api = sources.filter(({ path }) => path.startsWith('src/engine/api/'));
+    const names = ['placement', 'read-view', 'server-control', 'session', 'user-keeper', 'waiting'];
+    expect(filesInCircles(api).sort()).toEqual(names.map((name) => `src/engine/api/session/${name}.ts`));
+  });
+
+  test('a directory has at most 30 sources', () => {
+    expect(crowdedDirectories(sources)).toEqual([]);
+  });
+
+  test('comments wrap where code does', () => {
+    expect(sources.flatMap(longComments)).toEqual([]);
+  });
+
+  test('exported functions and classes have a comment', () => {
+    expect(sources.flatMap(undocumented)).toEqual([]);
+  });
+
   test('comments cite rules that docs/internals/rules.md has', () => {
     const names = ruleNames(readFileSync(join(PROJECT_DIRECTORY, 'docs/internals/rules.md'), 'utf8'));
     const cited = sources.filter(({ path }) => !path.startsWith('test/tidy/'));
@@ -67,6 +85,7 @@ describe('the checks detect', () => {
     ['native-free-shm/a.ts', "import { b } from '../src/resp/b.ts';"],
     ['src/resp/a.ts', "import type { B } from '../commands/b.ts';"],
     ['src/engine/api/a.ts', "import { B } from '../dispatch/b.ts';"],
+    ['src/engine/api/records/a.ts', "import type { B } from '../command-context.ts';"],
     ['src/server/main/a.ts', "await import('../../features/raft/b.ts');"],
     ['src/storage/keyspace/a.ts', "import {\n  b,\n} from '../../commands/b.ts';"],
     ['src/resp/a.ts', "import { b } from '../../test/b.ts';"],
@@ -87,6 +106,8 @@ describe('the checks detect', () => {
     ['src/tools/tune/a.ts', 'const { _handle: handle } = socket;'],
     ['src/features/raft/a.ts', "socket.on('_tlsError', close);"],
     ['src/env/a.ts', "process.binding('tcp_wrap');"],
+    ['src/storage/types/a.ts', 'const segment = handle >>> 26;'],
+    ['src/resp/a.ts', 'f({ ...{ a, b }, c });'],
     ['src/resp/a.ts', "export * from './b.ts';"],
   ])('%s: %s', (path, text) => {
     expect(banned(code(path, text))).toHaveLength(1);
@@ -103,6 +124,13 @@ describe('the checks detect', () => {
 
   test('nothing in comments', () => {
     expect(banned(code('src/resp/a.ts', '// never Date.now()\n/* nor Math.random */ f(any(1));'))).toEqual([]);
+  });
+
+  test('long comments, missing comments, and crowded directories', () => {
+    expect(longComments(code('src/a.ts', `f();\n// ${'word '.repeat(30)}`))).toEqual(['src/a.ts:2']);
+    const text = '/** Is known. */\nexport class A {}\n\nexport function* b(): Steps {}';
+    expect(undocumented(code('src/a.ts', text))).toEqual(['src/a.ts: b']);
+    expect(crowdedDirectories(Array(31).fill(code('src/resp/a.ts', '')))).toEqual(['src/resp']);
   });
 
   test('bad file names and long files', () => {

@@ -1,6 +1,6 @@
 /** The project's code rules, as functions from source text to violations. They scan text, because TypeScript 7 has no stable compiler API. */
 import { globSync, readFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 
 export interface Source {
   /** The path is relative to the project directory, and uses `/`. */
@@ -10,6 +10,11 @@ export interface Source {
 
 export const CODE_DIRECTORIES = ['bench', 'build', 'native-free-shm', 'src', 'test', 'workers'];
 const MAX_LINES = 700;
+const MAX_COLUMNS = 120;
+const MAX_FILES = 30;
+const PRODUCT = /^(src|native-free-shm|workers)\//;
+/** A program writes these files. */
+const GENERATED = /^src\/embedded\/(db\/db-commands|server-settings)\.ts$/;
 
 /** Returns the paths that match a pattern, without those of installed packages. */
 export function projectFiles(root: string, pattern: string): string[] {
@@ -67,6 +72,12 @@ const BANS: readonly Ban[] = [
       /(?<!\.)\._[a-z]\w*\b(?!')|\b_(handle|parent|tlsError)\b|\['_[a-z]|\bprocess\.binding\b|\b(getOwnPropertySymbols|verifyError)\b|\bSocket\(\{ handle\b/,
     allowed: (path) => /^(test|bench|build|src\/server\/net\/node-internals)\//.test(path),
   },
+  {
+    what: 'the bits of a handle belong to native-free-shm/memory/arena-layout.ts',
+    pattern: />>> 26\b|\b0x3ffffff\b/,
+    allowed: (path) => path === 'native-free-shm/memory/arena-layout.ts',
+  },
+  { what: 'a spread that only packs lines', pattern: /\.\.\.\{/, allowed: nowhere },
   { what: 'any', pattern: /(: |[<|&] ?|\bas )any\b/, allowed: nowhere },
   { what: 'a barrel', pattern: /^export \*/m, allowed: nowhere },
   { what: 'a default export', pattern: /^export default\b/m, allowed: nowhere },
@@ -87,12 +98,36 @@ export function banned(source: Source): string[] {
 export function misshapen(source: Source): string[] {
   const complaints: string[] = [];
   const name = basename(source.path);
-  const lines = source.text.split('\n').length;
+  // The lines that only open or close a comment do not count, so that wrapping one does not make a file too long.
+  const lines = source.text.split('\n').filter((line) => !/^\s*(\/\*\*|\*\/)$/.test(line)).length;
   if (lines > MAX_LINES) complaints.push(`${source.path}: ${lines} lines`);
   if (/\b(TO[D]O|FIX[M]E)\b/.test(source.text)) complaints.push(`${source.path}: unfinished work`);
   if (/^(utils?|helpers?|common|misc|index)\.|[-.]utils?\./.test(name)) complaints.push(`${source.path}: says nothing`);
   if (!/^[a-z0-9-]+(\.test|\.bench|\.d)?\.tsx?$/.test(name)) complaints.push(`${source.path}: not kebab-case`);
   return complaints;
+}
+
+/** Returns the lines of comments that are longer than code may be. Drawings and tables, which are indented, may be wider. */
+export function longComments({ path, text }: Source): string[] {
+  if (GENERATED.test(path)) return [];
+  const isProse = (line: string): boolean => /^\s*(\/\*\*?|\*|\/\/) (?! |biome-ignore)/.test(line);
+  const isLong = (line: string): boolean => line.length > MAX_COLUMNS && isProse(line);
+  return text.split('\n').flatMap((line, i) => (isLong(line) ? [`${path}:${i + 1}`] : []));
+}
+
+/** Returns the exported functions and classes of the product that have no comment. A handler has its spec instead. */
+export function undocumented({ path, text }: Source): string[] {
+  if (!PRODUCT.test(path)) return [];
+  const exported = /(?<!\*\/\n)^export (?:async |abstract )?(?:function\*?|class) (\w+)([^{]*)/gm;
+  const handler = /^\(\s*\w+: (CommandContext|Session),\s+\w+: Args,\s+\w+: ReplyWriter,?\s*\): void/;
+  const found = [...text.matchAll(exported)].filter(([, , signature]) => !handler.test(signature));
+  return found.map(([, name]) => `${path}: ${name}`);
+}
+
+/** Returns the directories of the product that have more sources than a reader can take in. */
+export function crowdedDirectories(sources: readonly Source[]): string[] {
+  const directories = sources.filter(({ path }) => PRODUCT.test(path)).map(({ path }) => dirname(path));
+  return [...new Set(directories)].filter((one) => directories.filter((other) => other === one).length > MAX_FILES);
 }
 
 /** Names of rules in docs/internals/rules.md, as comments cite them. */

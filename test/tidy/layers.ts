@@ -30,6 +30,10 @@ export const LAYERS = [
   'src/engine/stats',
   'src/engine/pubsub',
   'src/engine/scripting',
+  'src/engine/api/rules',
+  'src/engine/api/spec',
+  'src/engine/api/records',
+  'src/engine/api/session',
   'src/engine/api',
   'src/engine/dispatch',
   'src/commands',
@@ -57,7 +61,8 @@ const IMPORT = /^(?:import|export)\b[^;'"]*?\bfrom\s+'([^']+)'|^import\s+'([^']+
 
 /** Returns the position in LAYERS of a path from the project's directory, or -1. */
 function layerOf(path: string): number {
-  return LAYERS.findLastIndex((layer) => path === layer || path.startsWith(`${layer}/`));
+  const matches = LAYERS.filter((layer) => path === layer || path.startsWith(`${layer}/`));
+  return LAYERS.indexOf(matches.sort((a, b) => b.length - a.length)[0]);
 }
 
 /** Returns the files that a source imports, also for types or on demand, as paths from the project's directory. */
@@ -76,4 +81,14 @@ export function upwardImports(source: Source): string[] {
   return importsOf(source)
     .filter((target) => !isAllowed(target))
     .map((target) => `${source.path} imports ${target}`);
+}
+
+/** Returns the paths of those sources that import themselves, through any of the others. Imports of types count. */
+export function filesInCircles(sources: readonly Source[]): string[] {
+  const imports = new Map(sources.map((source) => [source.path, importsOf(source)]));
+  return [...imports.keys()].filter((path) => {
+    const reached = new Set(imports.get(path));
+    for (const other of reached) for (const next of imports.get(other) ?? []) reached.add(next);
+    return reached.has(path);
+  });
 }
