@@ -14,10 +14,10 @@ import {
   SEGMENT_LEAD_BYTES,
   SLAB_BYTES,
 } from './memory/arena-layout.ts';
+import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './memory/size-classes.ts';
 import { HEAP_ROOT_FIELDS } from './tables/expiry-heap.ts';
 import { HalfSipHash } from './tables/half-siphash.ts';
 import { BUCKET_FIELDS, HashTable, ROOT_FIELDS } from './tables/hash-table.ts';
-import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './memory/size-classes.ts';
 import { TREE_ROOT_FIELDS } from './tables/tree-nodes.ts';
 
 /** Increment when bytes in shared memory change their meaning. */

@@ -7,12 +7,13 @@
  * Single thread, no warm-up beyond the repetitions; the best of several rounds counts. Random look-ups over a large table
  * are dominated by cache and TLB misses, look-ups among few hot keys show the code itself.
  */
-import { Arena, createArenaMemory } from '../../native-free-shm/memory/arena.ts';
+
 import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';
+import { Arena, createArenaMemory } from '../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../native-free-shm/memory/arena-layout.ts';
 import { ExpiryHeap } from '../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../native-free-shm/tables/hash-table.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../native-free-shm/memory/arena-layout.ts';
 
 const KEY_BYTES = 16;
 const ROUNDS = 5;

@@ -20,8 +20,42 @@
  * Invariant 5: an operation calls willChange(handle) before it changes a live block that it did not allocate itself.
  */
 
-import { CONTROL_BYTES, CONTROL_F64_BYTE, CONTROL_WORDS, CTL_ORPHANS, CTL_OWNER, CTL_USED_PAGES, KIND_MASK, KIND_SET_ASIDE, PAGE_BYTES, PAGE_IS_DIRTY, PAGE_PINS, PAGE_WORDS, PAGE2_OWNER, PAGES_PER_SEGMENT, SLAB_PAGES, OFFSET_MASK, PAGE_SHIFT, SEGMENT_SHIFT, CTL_SURE_PAGES, CTL_CAPTURE, CTL_PARTIAL, F64_LIVE, F64_LIVE_BLOCKS, KIND_RUN, KIND_SLAB, RUN_PAGES_SHIFT, SLAB_CLASS_SHIFT, PAGE_NEXT, PAGE_PREV, PAGE_FREE_HEAD, PAGE2_LIVE, PAGE2_BUMP, FREE_MAGIC } from './arena-layout.ts';
 import type { CaptureSink } from '../snapshots/capture.ts';
+import {
+  CONTROL_BYTES,
+  CONTROL_F64_BYTE,
+  CONTROL_WORDS,
+  CTL_CAPTURE,
+  CTL_ORPHANS,
+  CTL_OWNER,
+  CTL_PARTIAL,
+  CTL_SURE_PAGES,
+  CTL_USED_PAGES,
+  F64_LIVE,
+  F64_LIVE_BLOCKS,
+  FREE_MAGIC,
+  KIND_MASK,
+  KIND_RUN,
+  KIND_SET_ASIDE,
+  KIND_SLAB,
+  OFFSET_MASK,
+  PAGE_BYTES,
+  PAGE_FREE_HEAD,
+  PAGE_IS_DIRTY,
+  PAGE_NEXT,
+  PAGE_PINS,
+  PAGE_PREV,
+  PAGE_SHIFT,
+  PAGE_WORDS,
+  PAGE2_BUMP,
+  PAGE2_LIVE,
+  PAGE2_OWNER,
+  PAGES_PER_SEGMENT,
+  RUN_PAGES_SHIFT,
+  SEGMENT_SHIFT,
+  SLAB_CLASS_SHIFT,
+  SLAB_PAGES,
+} from './arena-layout.ts';
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
 import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
 import { PinnedBlocks } from './pinned-blocks.ts';
@@ -285,7 +319,8 @@ export class Arena {
 
   /** Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a change. */
   pin(handle: number): void {
-    if ((this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) !== KIND_RUN) throw new Error(`arena: handle ${handle} cannot be pinned`);
+    if ((this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) !== KIND_RUN)
+      throw new Error(`arena: handle ${handle} cannot be pinned`);
     this.pinned.pin(handle);
   }
 
@@ -365,7 +400,12 @@ export class Arena {
   }
 
   private captureChange(handle: number): void {
-    this.sink().changing(handle, this.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, this.blockBytes(handle));
+    this.sink().changing(
+      handle,
+      this.buf[handle >>> SEGMENT_SHIFT],
+      (handle & OFFSET_MASK) << 4,
+      this.blockBytes(handle),
+    );
   }
 
   private captureChangePart(handle: number, offset: number, bytes: number): void {
@@ -480,6 +520,3 @@ export class Arena {
 function notLive(handle: number): Error {
   return new Error(`arena: handle ${handle} is not a live block`);
 }
-
-if (MAX_SMALL_BYTES !== MAX_SMALL_BYTES || CTL_PARTIAL + CLASS_COUNT > CONTROL_WORDS)
-  throw new Error('arena: constants disagree');

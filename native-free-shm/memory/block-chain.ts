@@ -12,8 +12,9 @@
  * Invariant 2: a block whose bytes are at or behind `keptFrom()` is neither reused nor changed.
  * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and readers load it atomically.
  */
-import { PAGE_BYTES, PAGES_PER_SEGMENT, SEGMENT_BYTES } from './arena-layout.ts';
+
 import { LastView } from '../bytes.ts';
+import { PAGE_BYTES, PAGES_PER_SEGMENT, SEGMENT_BYTES } from './arena-layout.ts';
 import { createPoolMemory, PagePool, type PoolMemory } from './page-pool.ts';
 
 /** Indexes of the words in control memory. */

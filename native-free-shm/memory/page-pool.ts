@@ -14,6 +14,9 @@
  * Invariant 2: a page is in one list, or belongs to the caller that took it. `purge` and `prefault` take the pages that they work on, so a page
  *              that is in use is never returned to the system.
  */
+
+import { sharedBytes, sparseBytes, wordsOf } from '../shared-bytes.ts';
+import { lockWord, unlockWord } from '../sync/word-lock.ts';
 import {
   FREE_RUNS_WORDS,
   KIND_CLEAN,
@@ -32,8 +35,6 @@ import {
   SLAB_PAGES,
 } from './arena-layout.ts';
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
-import { sharedBytes, sparseBytes, wordsOf } from '../shared-bytes.ts';
-import { lockWord, unlockWord } from '../sync/word-lock.ts';
 
 /** What other threads need to attach to a pool; can be sent with postMessage. */
 export interface PoolMemory {

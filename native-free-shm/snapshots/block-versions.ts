@@ -15,12 +15,12 @@
  * Invariant 2: no change waits or fails for a reader. If space runs out, readers end, always the oldest first.
  */
 import type { Arena } from '../memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { MAX_SMALL_BYTES } from '../memory/size-classes.ts';
+import { HashTable } from '../tables/hash-table.ts';
 import { BlockView } from './block-view.ts';
 import type { CaptureSink } from './capture.ts';
 import { type CopyOnWriteStore, hashOfHandle } from './copy-on-write-store.ts';
-import { HashTable } from '../tables/hash-table.ts';
-import { MAX_SMALL_BYTES } from '../memory/size-classes.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
 /**
  * The Float64 words of a shard. `oldestEpoch` is 0 without readers, `needed` counts the bytes that open readers keep, and `ended` heads the
@@ -269,7 +269,8 @@ export class BlockVersions implements CaptureSink {
     const { file, live } = this;
     file.countHeldByOthers(-bytes);
     const isKept =
-      file.isCapturing && file.releasing(handle, live.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, bytes);
+      file.isCapturing &&
+      file.releasing(handle, live.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, bytes);
     if (!isKept) live.releaseHeld(handle);
   }
 

@@ -5,7 +5,6 @@
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
-
 /** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
   // ---- set by `open`: the block's bytes begin at `byte` of these views, at word `byte >> 2` of `i32`

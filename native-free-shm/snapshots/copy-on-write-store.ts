@@ -14,12 +14,12 @@
  * Invariant 2: a note with a copy or HELD stays until the end, even if the handle is used again.
  */
 import { Arena, type ArenaMemory, createArenaIn } from '../memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import type { PoolMemory } from '../memory/page-pool.ts';
+import { HashTable } from '../tables/hash-table.ts';
 import { BlockView } from './block-view.ts';
 import type { CaptureSink } from './capture.ts';
-import { HashTable } from '../tables/hash-table.ts';
-import type { PoolMemory } from '../memory/page-pool.ts';
 import { granulesOf, type SnapshotMemoryGauge } from './snapshot-memory-gauge.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
 const NOTE_BYTES = 16;
 const KEY_AT = 12;

@@ -19,8 +19,8 @@
  * Invariant 3: the sink of an active snapshot sees the same changes as without an undo log; it sees releases at keep.
  */
 import type { Arena } from '../memory/arena.ts';
-import type { CaptureSink } from './capture.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import type { CaptureSink } from './capture.ts';
 
 const FRESH = 1;
 const OLD = 2;

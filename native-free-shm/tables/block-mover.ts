@@ -10,9 +10,9 @@
  *              any other change.
  */
 import type { Arena } from '../memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 import type { HashTable } from './hash-table.ts';
 import type { OrderedTree } from './ordered-tree.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
 /** Copying this many bytes takes about as long as visiting one block. */
 const BYTES_PER_COST = 512;
@@ -52,7 +52,12 @@ export class BlockMover {
     const bytes = arena.blockBytes(handle);
     const next = arena.allocate(bytes);
     const start = (handle & OFFSET_MASK) << 4;
-    arena.buf[handle >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], (next & OFFSET_MASK) << 4, start, start + bytes);
+    arena.buf[handle >>> SEGMENT_SHIFT].copy(
+      arena.buf[next >>> SEGMENT_SHIFT],
+      (next & OFFSET_MASK) << 4,
+      start,
+      start + bytes,
+    );
     this.budget -= 1 + Math.floor(bytes / BYTES_PER_COST);
     this.hits++;
     return next;
@@ -148,7 +153,8 @@ export class BlockMover {
     for (let i = first; i < entries.length; i++) {
       const old = entries[i];
       const entry = old === interrupted ? old : moveEntry(old);
-      if (entry !== old) table.replace(root, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
+      if (entry !== old)
+        table.replace(root, this.arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2], old, entry);
       if (moveContents?.(entry)) {
         this.positions.push(entry);
         return true;

@@ -12,8 +12,8 @@
  */
 
 import type { Arena } from '../memory/arena.ts';
-import type { BlockMover } from './block-mover.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import type { BlockMover } from './block-mover.ts';
 
 const SLOTS = 12;
 const HANDLES = 3;

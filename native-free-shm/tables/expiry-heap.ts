@@ -15,9 +15,9 @@
  */
 
 import type { Arena } from '../memory/arena.ts';
-import { type LayoutField, OFFSET_MASK, PAGE_SHIFT, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
-import type { BlockMover } from './block-mover.ts';
+import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
+import type { BlockMover } from './block-mover.ts';
 
 const COUNT = 0;
 const DIRECTORY = 1;
@@ -71,7 +71,8 @@ export class ExpiryHeap {
 
   /** Returns an upper bound of the bytes that `pushes` pushes allocate. `root` 0 means a new heap. */
   growthBytes(root: number, pushes: number): number {
-    const pages = root === 0 ? 0 : this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
+    const pages =
+      root === 0 ? 0 : this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
     return pushes * NODE_BYTES + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES;
   }
 

@@ -24,12 +24,12 @@
  *              So only insert allocates: at most growthBytes(root, n) for n inserts.
  */
 
+import { LastView } from '../bytes.ts';
 import type { Arena } from '../memory/arena.ts';
 import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
 import { BucketChains } from './bucket-chains.ts';
-import { LastView } from '../bytes.ts';
-import { blockBytesFor } from '../memory/size-classes.ts';
 
 const COUNT = 0;
 const MASK = 1;
@@ -493,7 +493,9 @@ export class HashTable {
   private pageOf(r: Int32Array, at: number, bucket: number): number {
     const directory = r[at + DIRECTORY];
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.segments[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + (bucket >>> PAGE_BUCKETS_SHIFT)];
+    return this.segments[directory >>> SEGMENT_SHIFT][
+      ((directory & OFFSET_MASK) << 2) + (bucket >>> PAGE_BUCKETS_SHIFT)
+    ];
   }
 
   private visitBucket(r: Int32Array, at: number, bucket: number, visit: (entry: number) => void): void {
@@ -580,7 +582,12 @@ export class HashTable {
     buckets = Math.min(Math.max(buckets, used), PAGE_BUCKETS);
     const to = arena.allocate(buckets * BUCKET_BYTES);
     const start = (from & OFFSET_MASK) << 4;
-    arena.buf[from >>> SEGMENT_SHIFT].copy(arena.buf[to >>> SEGMENT_SHIFT], (to & OFFSET_MASK) << 4, start, start + used * BUCKET_BYTES);
+    arena.buf[from >>> SEGMENT_SHIFT].copy(
+      arena.buf[to >>> SEGMENT_SHIFT],
+      (to & OFFSET_MASK) << 4,
+      start,
+      start + used * BUCKET_BYTES,
+    );
     r[at + DIRECTORY] = to;
     r[at + FIRST_PAGE_BUCKETS] = Math.min(arena.blockBytes(to) / BUCKET_BYTES, PAGE_BUCKETS) | 0;
     arena.release(from);
@@ -592,7 +599,8 @@ export class HashTable {
     if (pageNumber >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
     const directory = r[at + DIRECTORY];
     arena.willChange(directory);
-    this.segments[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + pageNumber] = arena.allocate(PAGE_BYTES);
+    this.segments[directory >>> SEGMENT_SHIFT][((directory & OFFSET_MASK) << 2) + pageNumber] =
+      arena.allocate(PAGE_BYTES);
   }
 
   private growDirectory(r: Int32Array, at: number, pages: number): void {

@@ -21,6 +21,8 @@
  *              most three quarters of a node; so two such neighbours fill more, or nothing has been removed from them.
  * Invariant 5: only create and insert allocate: at most growthBytes(n, root) for n inserts. Every change of a block is announced.
  */
+
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 import type { BlockMover, EntryMove } from './block-mover.ts';
 import { checkTree } from './tree-check.ts';
 import {
@@ -55,10 +57,8 @@ import {
   TOP,
   TreeNodes,
 } from './tree-nodes.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
 export type { TieBreak } from './tree-nodes.ts';
-
 
 /** Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's cursor. */
 export class OrderedTree extends TreeNodes {
@@ -102,7 +102,8 @@ export class OrderedTree extends TreeNodes {
     const leaf = this.descendToRank(root, count - 1);
     const at = (leaf & OFFSET_MASK) << 2;
     const index = this.i32[leaf >>> SEGMENT_SHIFT][at + FILLED];
-    if (!(key >= this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index - 1])) throw new Error('tree: not the last key');
+    if (!(key >= this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index - 1]))
+      throw new Error('tree: not the last key');
     this.insertAt(root, leaf, index, key, entry);
   }
 
@@ -227,7 +228,11 @@ export class OrderedTree extends TreeNodes {
     const rootAt = (root & OFFSET_MASK) << 2;
     const leaf = r[rootAt + LAST_LEAF];
     if (leaf === 0) return false;
-    this.setCursor(leaf, this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + FILLED] - 1, r[rootAt + COUNT] - 1);
+    this.setCursor(
+      leaf,
+      this.i32[leaf >>> SEGMENT_SHIFT][((leaf & OFFSET_MASK) << 2) + FILLED] - 1,
+      r[rootAt + COUNT] - 1,
+    );
     return true;
   }
 

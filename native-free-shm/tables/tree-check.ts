@@ -1,5 +1,6 @@
 /** Throws on a broken invariant of an OrderedTree (ordered-tree.ts). For tests and DEBUG. */
 import type { Arena } from '../memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 import {
   CAPACITY,
   CHILDREN,
@@ -19,8 +20,6 @@ import {
   PREVIOUS,
   TOP,
 } from './tree-nodes.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
-
 
 /** Checks the tree at `root`, and calls `visit` with each of its elements. Throws at the first broken invariant. */
 export function checkTree(arena: Arena, root: number, visit: (key: number, entry: number) => void): void {

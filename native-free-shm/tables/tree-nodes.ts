@@ -2,7 +2,6 @@
 import type { Arena } from '../memory/arena.ts';
 import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
-
 export const COUNT = 0;
 export const TOP = 1;
 export const HEIGHT = 2;
@@ -158,7 +157,8 @@ export class TreeNodes {
   protected isProbe(leaf: number, index: number, key: number): boolean {
     const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
-    if (index >= words[at + FILLED] || this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index] !== key) return false;
+    if (index >= words[at + FILLED] || this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64 + index] !== key)
+      return false;
     return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
   }
 

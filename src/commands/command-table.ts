@@ -1,5 +1,6 @@
 /** The commands of the core, from the tables of their families. */
 
+import type { CommandSpec } from '../engine/api/command-spec.ts';
 import { BITMAP_COMMANDS } from './bitmaps/bitmap-commands.ts';
 import { BLOCKING_COMMANDS } from './blocking/blocking-commands.ts';
 import { ACL_COMMANDS } from './connection/acl-commands.ts';
@@ -23,7 +24,6 @@ import { SET_COMMANDS } from './sets/set-commands.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets/sorted-set-commands.ts';
 import { STREAM_COMMANDS } from './streams/stream-commands.ts';
 import { STRING_COMMANDS } from './strings/string-commands.ts';
-import type { CommandSpec } from '../engine/api/command-spec.ts';
 
 /** The commands of a server without features. */
 export const CORE_COMMANDS: readonly CommandSpec[] = [

@@ -97,8 +97,12 @@ export class IoUring {
       throw new NoUringError('the kernel is older than 6.1, or it or a seccomp profile forbids io_uring');
     const word = (param: number): number => params[param] >> 2;
     this.at = {
-      sqHead: word(PARAMS.sqHead), sqTail: word(PARAMS.sqTail), sqFlags: word(PARAMS.sqFlags),
-      cqHead: word(CQ_PARAMS.head), cqTail: word(CQ_PARAMS.tail), cqFlags: word(CQ_PARAMS.flags),
+      sqHead: word(PARAMS.sqHead),
+      sqTail: word(PARAMS.sqTail),
+      sqFlags: word(PARAMS.sqFlags),
+      cqHead: word(CQ_PARAMS.head),
+      cqTail: word(CQ_PARAMS.tail),
+      cqFlags: word(CQ_PARAMS.flags),
       cq: word(CQ_PARAMS.entries),
     };
     const ringBytes = Math.max(params[PARAMS.sqArray] + SUBMISSIONS * 4, params[CQ_PARAMS.entries] + COMPLETIONS * 16);

@@ -61,7 +61,8 @@ describeWith(['redis-server'], 'files survive a round trip from Redis to Skein a
     });
   const skein = (options: Options, directory: string, shards: number): Promise<ServerProcess> =>
     servers.start({
-      command: SKEIN, directory,
+      command: SKEIN,
+      directory,
       options: { 'enable-debug-command': 'yes', ...options },
       skeinOptions: { workers: 2, shards },
     });

@@ -30,7 +30,8 @@ const UNCHECKED = ['move', 'copy', 'cluster|getkeysinslot', 'cluster|countkeysin
 
 const PEERS = [
   {
-    name: 'Redis 8.8', command: REDIS,
+    name: 'Redis 8.8',
+    command: REDIS,
     obeyed: [
       'hide-user-data-from-log yes',
       'repl-diskless-load flushdb',
@@ -42,7 +43,8 @@ const PEERS = [
     rules: '~app:* +@all -@array -arset +vsim',
   },
   {
-    name: 'Valkey 9.1', command: VALKEY,
+    name: 'Valkey 9.1',
+    command: VALKEY,
     obeyed: ['availability-zone west', 'repl-diskless-load flush-before-load', 'primaryauth secret', 'log-format json'],
     ignored: ['prefetch-batch-max-size 4', 'dual-channel-replication-enabled yes'],
     fixed: 'hide-user-data-from-log yes',

@@ -37,7 +37,12 @@ const OPEN_FIELDS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'lag', ...FIELDS_O
 const LARGE_NUMBERS = /(?<!\w)"?-?\d{15,}"?(?!\w)/g;
 
 /** Records the state of each key. `answers` has the replies to the queries about `keys`, in the same order. */
-function recordStates(states: Map<string, string>, db: number, keys: readonly string[], answers: readonly Reply[]): void {
+function recordStates(
+  states: Map<string, string>,
+  db: number,
+  keys: readonly string[],
+  answers: readonly Reply[],
+): void {
   const each = answers.length / keys.length;
   keys.forEach((key, i) => {
     const state = stateFrom(answers.slice(i * each, (i + 1) * each), OPEN_FIELDS);

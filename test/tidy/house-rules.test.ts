@@ -2,7 +2,17 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
-import { banned, CODE_DIRECTORIES, crowdedDirectories, longComments, misshapen, projectSources, undocumented, ruleNames, unknownRules } from './house-rules.ts';
+import {
+  banned,
+  CODE_DIRECTORIES,
+  crowdedDirectories,
+  longComments,
+  misshapen,
+  projectSources,
+  ruleNames,
+  undocumented,
+  unknownRules,
+} from './house-rules.ts';
 import { filesInCircles, upwardImports } from './layers.ts';
 
 const sources = projectSources(PROJECT_DIRECTORY);

@@ -7,7 +7,12 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
-import { BIT_OPERATION, type BitOperation, ByteRanges, combineBits } from '../../storage/types/strings/bit-operations.ts';
+import {
+  BIT_OPERATION,
+  type BitOperation,
+  ByteRanges,
+  combineBits,
+} from '../../storage/types/strings/bit-operations.ts';
 import { isStringOrAbsent, removeKey, reserveFor, storeBytes } from '../strings/string-value.ts';
 
 const ONE_SOURCE = 'ERR BITOP NOT must be called with a single source key.';

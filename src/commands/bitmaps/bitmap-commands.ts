@@ -1,5 +1,6 @@
 /** Bitmap commands. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import {
   block,
   commandFamily,
@@ -19,7 +20,6 @@ import { bitcount, bitpos } from './bit-count.ts';
 import { bitfield, bitfieldRo } from './bit-field.ts';
 import { getbit, setbit } from './bit-offset.ts';
 import { bitop } from './bit-op.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('bitmap', 'bitmap');
 

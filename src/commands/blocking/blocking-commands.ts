@@ -1,5 +1,6 @@
 /** Blocking commands. XREAD and XREADGROUP are among the stream commands. */
 
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   COUNT_OPTION,
@@ -17,7 +18,6 @@ import {
 import { HOW_MANY } from '../lists/list-commands.ts';
 import { blmove, blmovem, blmpop, brpoplpush, hasEnoughToMove, popFromList } from './list-blocking.ts';
 import { bzmpop, popFromSortedSet } from './sorted-set-blocking.ts';
-import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const listCommand = commandFamily('list', 'list');
 const sortedSetCommand = commandFamily('sorted-set', 'sortedset');

@@ -74,5 +74,6 @@ export function waitForKeys(
   runsAgain = false,
 ): void {
   const session = ctx.session!;
-  if (!session.server.blocked.block(ctx, session, args, first, keys, kind, timeoutMs, runsAgain)) reply.error(NO_CAPACITY);
+  if (!session.server.blocked.block(ctx, session, args, first, keys, kind, timeoutMs, runsAgain))
+    reply.error(NO_CAPACITY);
 }

@@ -10,7 +10,7 @@ import { tailArgument } from '../lists/list-end.ts';
 import { moveElement } from '../lists/list-move.ts';
 import { MoveManyRequest, moveMany } from '../lists/list-move-many.ts';
 import { effectPop, PopManyRequest, popElements, replyPopped } from '../lists/list-remove.ts';
-import { mayWait, secondsArgument, findForBlockedClient, waitForKeys } from './blocking.ts';
+import { findForBlockedClient, mayWait, secondsArgument, waitForKeys } from './blocking.ts';
 
 /** Runs BLPOP and BRPOP. */
 export function popFromList(ctx: CommandContext, args: Args, atTail: boolean, reply: ReplyWriter): void {

@@ -5,7 +5,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { effectPop, PopRequest, popElements, popForReply } from '../sorted-sets/sorted-set-pop.ts';
-import { mayWait, secondsArgument, findForBlockedClient, waitForKeys } from './blocking.ts';
+import { findForBlockedClient, mayWait, secondsArgument, waitForKeys } from './blocking.ts';
 
 /** Runs BZPOPMIN and BZPOPMAX. */
 export function popFromSortedSet(ctx: CommandContext, args: Args, isMax: boolean, reply: ReplyWriter): void {

@@ -1,5 +1,6 @@
 /** The ACL commands. */
 
+import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
@@ -24,7 +25,6 @@ import {
   aclWhoami,
 } from './acl.ts';
 import { aclCat, aclGenpass, aclLog } from './acl-tools.ts';
-import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('server');
 

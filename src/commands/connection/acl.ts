@@ -6,11 +6,11 @@ import { DEFAULT_USER } from '../../engine/acl/users.ts';
 import { ALLOWED, denialText, findDryRunDenial } from '../../engine/api/session/permission.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { passToKeeper } from '../../engine/api/session/user-keeper.ts';
+import { arityError } from '../../engine/api/spec/unknown-commands.ts';
 import { CLIENT_FLAG, type ClientInfo } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { killUsers } from './client-kill.ts';
-import { arityError } from '../../engine/api/spec/unknown-commands.ts';
 
 export function aclWhoami(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.bulkText(session.user.name);

@@ -1,5 +1,6 @@
 /** The subcommands of CLIENT. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
@@ -34,7 +35,6 @@ import { clientOnce, clientSnapshot } from './client-modes.ts';
 import { clientPause, clientUnpause } from './client-pause.ts';
 import { clientCaching, clientGetredir, clientTracking, clientTrackinginfo } from './client-tracking.ts';
 import { clientUnblock } from './client-unblock.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const OWN: FlagName[] = ['noscript', 'loading', 'stale'];
 const ADMIN: FlagName[] = ['admin', 'noscript', 'loading', 'stale'];

@@ -3,8 +3,8 @@
  * given twice counts once, with its last value.
  */
 
-import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../engine/api/session/client-line.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../engine/api/session/client-line.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { ClientInfo } from '../../engine/stats/client-records.ts';
 import { hostOf } from '../../env/addresses.ts';

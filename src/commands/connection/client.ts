@@ -1,7 +1,7 @@
 /** CLIENT ID, INFO, LIST, SETNAME and the like. The shared client records have the connections of all workers. */
 
-import { clientLine } from '../../engine/api/session/client-line.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { clientLine } from '../../engine/api/session/client-line.ts';
 import { REPLY_MODE } from '../../engine/api/session/reply-mode.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { CLIENT_FLAG, type ClientInfo } from '../../engine/stats/client-records.ts';

@@ -1,5 +1,6 @@
 /** Commands about the client's own connection. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -13,7 +14,6 @@ import {
 } from '../../engine/api/spec/spec-parts.ts';
 import { CLIENT_SUBCOMMANDS } from './client-commands.ts';
 import { auth, echo, hello, ping, quit, reset, select } from './connection-state.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('connection', 'connection');
 

@@ -1,9 +1,9 @@
 /** PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT. */
 
 import { DEFAULT_USER } from '../../engine/acl/users.ts';
-import { authenticate, WRONG_PASSWORD } from '../../engine/api/session/authentication.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { databaseArgument } from '../../engine/api/integer-arguments.ts';
+import { authenticate, WRONG_PASSWORD } from '../../engine/api/session/authentication.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import { modeName } from '../../engine/stats/info-source.ts';

@@ -1,9 +1,9 @@
 /** Transaction commands. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
 import { commandFamily, keyArgument, keysFrom, several } from '../../engine/api/spec/spec-parts.ts';
 import { discard, exec, multi, unwatch, watch } from './multi.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('transactions', 'transaction');
 

@@ -1,5 +1,6 @@
 /** DUMP, RESTORE and MIGRATE. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import {
   commandFamily,
   integer,
@@ -11,7 +12,6 @@ import {
   text,
 } from '../../engine/api/spec/spec-parts.ts';
 import { dump, restore } from './dump.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

@@ -10,11 +10,11 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { setUsage } from '../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import {
   hasPayloadForm,
   isLossyIn,

@@ -1,5 +1,6 @@
 /** Commands that set, return and remove the expiry of keys. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import {
   commandFamily,
   integer,
@@ -11,7 +12,6 @@ import {
   token,
 } from '../../engine/api/spec/spec-parts.ts';
 import { expire, persist, ttl } from './expire.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

@@ -1,5 +1,6 @@
 /** Commands for keys of any type. */
 
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import {
   commandFamily,
   container,
@@ -18,11 +19,10 @@ import {
 import { parseInteger } from '../../resp/numbers.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { del, exists, touch, type } from './keys.ts';
+import { keysInView, randomkeyInView, scanInView } from './keys-in-view.ts';
 import { copy, copyDatabase, move, rename } from './keys-move.ts';
 import { keys, randomkey, scan, scanShard } from './keys-scan.ts';
 import { OBJECT_HELP, objectEncoding, objectFreq, objectIdletime, objectRefcount, objectVersion } from './object.ts';
-import { keysInView, randomkeyInView, scanInView } from './keys-in-view.ts';
-import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

@@ -3,9 +3,9 @@
  * returns each key exactly once.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import type { ReadViewTable } from '../../engine/api/session/read-view.ts';
 import { reportedSpaces } from '../../engine/api/reported-shards.ts';
 import { ScanRequest } from '../../engine/api/scan-request.ts';
+import type { ReadViewTable } from '../../engine/api/session/read-view.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';

@@ -1,5 +1,6 @@
 /** SORT and SORT_RO. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -15,7 +16,6 @@ import {
 } from '../../engine/api/spec/spec-parts.ts';
 import { sort } from './sort.ts';
 import { sortKeys, sortReadKeys, sortReadsUnnamedKeys, sortShards } from './sort-request.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'set', 'sortedset', 'list', 'dangerous');
 

@@ -9,9 +9,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { SetCursor } from '../../storage/types/sets/set-value.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { compareBytes } from '../../storage/types/sorted-sets/score-range.ts';
-import { SetCursor } from '../../storage/types/sets/set-value.ts';
 import { SortPattern } from './sort-pattern.ts';
 import { crossSlotRefusal, SortRequest } from './sort-request.ts';
 

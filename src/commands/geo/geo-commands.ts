@@ -1,5 +1,6 @@
 /** Geo commands. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -17,7 +18,6 @@ import {
 } from '../../engine/api/spec/spec-parts.ts';
 import { geoadd, geodist, geohash, geopos } from './geo.ts';
 import { type SearchForm, search, storingKeys } from './geo-find.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const MEMBER = text('member');

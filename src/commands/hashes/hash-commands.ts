@@ -1,5 +1,6 @@
 /** Hash commands. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import { scanMembers } from '../../engine/api/member-scan.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
@@ -26,7 +27,6 @@ import { hrandfield } from './hash-random.ts';
 import { hexists, hget, hlen, hmget, hstrlen, PART, replyAll } from './hash-read.ts';
 import { HASH_WALK } from './hash-scan.ts';
 import { hdel, hmset, hset, hsetnx } from './hash-write.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('hash', 'hash');
 

@@ -1,12 +1,12 @@
 /** HGET, HMGET, HLEN, HSTRLEN, HEXISTS, HKEYS, HVALS and HGETALL. */
 
+import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
-import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const LIST = 0;
 /** What a reply contains of each field. */

@@ -1,9 +1,17 @@
 /** HyperLogLog commands. */
 
-import { commandFamily, keyArgument, keysFrom, oneKey, optional, several, text } from '../../engine/api/spec/spec-parts.ts';
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
+import {
+  commandFamily,
+  keyArgument,
+  keysFrom,
+  oneKey,
+  optional,
+  several,
+  text,
+} from '../../engine/api/spec/spec-parts.ts';
 import { pfdebug, pfselftest } from './hyper-log-log-debug.ts';
 import { pfadd, pfcount, pfmerge } from './hyper-log-log-update.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('hyperloglog', 'hyperloglog');
 

@@ -1,5 +1,6 @@
 /** List commands. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -23,7 +24,6 @@ import { lmovem } from './list-move-many.ts';
 import { linsert, lset, push } from './list-push.ts';
 import { lindex, llen, lpos, lrange } from './list-read.ts';
 import { lmpop, lrem, ltrim, pop } from './list-remove.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const ELEMENT = text('element');

@@ -1,5 +1,6 @@
 /** LLEN, LINDEX, LRANGE and LPOS. */
 
+import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -11,7 +12,6 @@ import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import type { ElementReader } from '../../storage/types/encodings/element-reader.ts';
 import type { Lists } from '../../storage/types/lists/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const RANK_ZERO =
   "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list";

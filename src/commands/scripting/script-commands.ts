@@ -1,5 +1,6 @@
 /** Commands for scripts and functions. src/engine/dispatch/atomic/scripts.ts runs EVAL and FCALL. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { FlagName, KeyFlag } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
@@ -36,7 +37,6 @@ import {
   scriptLoad,
   scriptShow,
 } from './script-cache.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('scripting', 'scripting');
 

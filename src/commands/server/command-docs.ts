@@ -1,10 +1,10 @@
 /** COMMAND DOCS, from the specs of the commands. */
 
 import type { Session } from '../../engine/api/session/session.ts';
+import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 
 /** A map whose entries are collected before their number is known. */
 type Entries = (() => void)[];

@@ -1,15 +1,15 @@
 /** COMMAND and its subcommands COUNT, INFO, LIST, GETKEYS and GETKEYSANDFLAGS. */
 
 import { CATEGORIES } from '../../engine/acl/categories.ts';
-import { keysWithSpecs } from '../../engine/api/spec/command-keys.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';
+import type { CommandDirectory, CommandInfo } from '../../engine/api/spec/command-info.ts';
+import { keysWithSpecs } from '../../engine/api/spec/command-keys.ts';
 import { FLAG, type FlagName, type KeyFlag, type KeySpec } from '../../engine/api/spec/spec.ts';
+import { unknownSubcommandError } from '../../engine/api/spec/unknown-commands.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
-import { unknownSubcommandError } from '../../engine/api/spec/unknown-commands.ts';
-import type { CommandInfo, CommandDirectory } from '../../engine/api/spec/command-info.ts';
 
 /** The flags that COMMAND INFO shows, in its order. */
 const SHOWN_FLAGS: readonly FlagName[] = [

@@ -1,5 +1,6 @@
 /** DEBUG. Its subcommands are commands of their own because some need latches; COMMAND does not show them. */
 
+import type { CommandSpec, DataHandler, SessionHandler } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
 import { keysFrom, oneKey } from '../../engine/api/spec/spec-parts.ts';
 import {
@@ -23,7 +24,6 @@ import {
 import { debugDigest, debugDigestValue } from './debug-digest.ts';
 import { debugPopulate } from './debug-populate.ts';
 import { debugProtocol } from './debug-protocol.ts';
-import type { CommandSpec, DataHandler, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const FLAGS: FlagName[] = ['admin', 'noscript', 'loading', 'stale', 'protected'];
 

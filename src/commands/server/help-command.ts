@@ -1,6 +1,6 @@
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import { replyHelp } from '../../engine/api/help-reply.ts';
 import type { CommandGroup } from '../../engine/api/spec/spec.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 /** Describes the HELP subcommand of `container`. `lines` are passed to replyHelp. */
 export function helpCommand(

@@ -1,8 +1,8 @@
 /** HOTKEYS of Redis 8.6: the keys that take most time and traffic. */
 
 import { ERR } from '../../engine/api/errors.ts';
-import type { HotKeysOptions, HotKeysReport } from '../../engine/api/session/hot-keys.ts';
 import { longAt } from '../../engine/api/integer-arguments.ts';
+import type { HotKeysOptions, HotKeysReport } from '../../engine/api/session/hot-keys.ts';
 import type { LocalSlots } from '../../engine/api/session/placement.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';

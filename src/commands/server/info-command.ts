@@ -1,7 +1,7 @@
 /** INFO. */
 
-import { infoCommands } from '../../engine/api/spec/info-commands.ts';
 import type { Session } from '../../engine/api/session/session.ts';
+import { infoCommands } from '../../engine/api/spec/info-commands.ts';
 import { infoText } from '../../engine/stats/info.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

@@ -1,5 +1,6 @@
 /** SLOWLOG, COMMANDLOG, HOTKEYS and LATENCY. */
 
+import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -35,7 +36,6 @@ import {
   slowlogLen,
   slowlogReset,
 } from './slowlog.ts';
-import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('server');
 

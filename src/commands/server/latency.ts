@@ -1,11 +1,11 @@
 /** LATENCY: slow events by kind, and histograms of the commands. */
 
 import type { Session } from '../../engine/api/session/session.ts';
+import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { LatencySeries } from '../../engine/stats/latency-events.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { latencyGraphText, latencyReport } from './latency-report.ts';
-import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 
 export function latencyLatest(session: Session, _args: Args, reply: ReplyWriter): void {
   const events = session.server.latencyEvents.all();

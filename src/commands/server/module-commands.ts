@@ -1,5 +1,6 @@
 /** MODULE. Skein cannot load native modules. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
 import {
@@ -15,7 +16,6 @@ import { replyModules } from '../../engine/stats/modules.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { helpCommand } from './help-command.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 function moduleList(session: Session, _args: Args, reply: ReplyWriter): void {
   replyModules(session.server, reply);

@@ -1,5 +1,6 @@
 /** Commands about the server and whole databases. */
 
+import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -35,7 +36,6 @@ import { info } from './info-command.ts';
 import { MEMORY_HELP, memoryUsage } from './memory-command.ts';
 import { memoryDoctor, memoryMallocStats, memoryPurge, memoryStats } from './memory-report.ts';
 import { bgsave, lastsave, lolwut, shutdown, time } from './server-state.ts';
-import type { CommandSpec, SessionHandler } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('server');
 

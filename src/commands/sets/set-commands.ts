@@ -1,5 +1,6 @@
 /** Set commands. */
 
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import { scanMembers } from '../../engine/api/member-scan.ts';
 import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
@@ -32,7 +33,6 @@ import { spop, srandmember } from './set-random.ts';
 import { scard, sismember, smembers, smismember } from './set-read.ts';
 import { SET_WALK } from './set-scan.ts';
 import { sadd, smove, srem } from './set-write.ts';
-import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const KEYS = several(KEY);

@@ -6,8 +6,8 @@ import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../storage/keyspace/key-events.ts';
-import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { SET_ENCODING, type Sets } from '../../storage/types/sets/set-value.ts';
+import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 
 /** The memory that is reserved for every write command suffices for this much. */
 const FEW_MEMBERS = 64;

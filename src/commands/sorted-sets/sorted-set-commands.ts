@@ -1,5 +1,6 @@
 /** Sorted set commands. */
 
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import { scanMembers } from '../../engine/api/member-scan.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
@@ -32,7 +33,6 @@ import { BY, DIRECTION, zrange, zrangestore } from './sorted-set-range.ts';
 import { zcard, zcount, zlexcount, zmscore, zrank, zscore } from './sorted-set-read.ts';
 import { zrem, zremrangebylex, zremrangebyrank, zremrangebyscore } from './sorted-set-remove.ts';
 import { SORTED_SET_WALK } from './sorted-set-scan.ts';
-import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 const KEY = keyArgument();
 const MEMBER = text('member');

@@ -1,4 +1,6 @@
 /** Stream commands. Those on consumer groups are in stream-group-commands.ts. */
+
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -24,7 +26,6 @@ import { xdel, xlen, xrange, xsetid } from './stream-range.ts';
 import { isReadReady, xread } from './stream-read.ts';
 import { findStreamKeys, STREAM_KEYS } from './stream-read-request.ts';
 import { IDS, REFERENCES } from './stream-spec-parts.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('stream', 'stream');
 

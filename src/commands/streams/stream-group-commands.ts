@@ -1,4 +1,6 @@
 /** Consumer group commands and XINFO. */
+
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -34,7 +36,6 @@ import { xnack } from './stream-nack.ts';
 import { xack, xpending } from './stream-pending-list.ts';
 import { findStreamKeys, STREAM_KEYS } from './stream-read-request.ts';
 import { IDS, REFERENCES } from './stream-spec-parts.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('stream', 'stream');
 

@@ -9,7 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { MAX_PRODUCER_ID_BYTES } from '../../storage/types/streams/stream-producers.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
-import { idsCountSince, recordId, PRODUCER_ID_TOO_LONG } from './stream-producer-ids.ts';
+import { idsCountSince, PRODUCER_ID_TOO_LONG, recordId } from './stream-producer-ids.ts';
 
 /** Bytes of the id that IDMPAUTO makes. */
 const AUTO_ID_BYTES = 16;

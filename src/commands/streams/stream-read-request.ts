@@ -1,7 +1,7 @@
 /** The arguments of XREAD and XREADGROUP. */
 
-import { INVALID_KEYS } from '../../engine/api/spec/command-keys.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { INVALID_KEYS } from '../../engine/api/spec/command-keys.ts';
 import type { KeySpec } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64, parseLong } from '../../resp/numbers.ts';

@@ -1,5 +1,6 @@
 /** String commands. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, KeyFlag, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -28,7 +29,6 @@ import { increx } from './string-increx.ts';
 import { mget, mset, msetnx } from './string-multi.ts';
 import { get, getdel, getex, getrange, strlen } from './string-read.ts';
 import { getset, set, setExpiring, setnx, setReplaces } from './string-set.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('string', 'string');
 

@@ -71,9 +71,12 @@ export class RedisMock extends Redis {
     Object.assign(options, {
       Connector: connectorClass(() => configured.then(() => mockServerAt(address).connect())),
       // A duplicate must not put the data back.
-      data: undefined, notifyKeyspaceEvents: undefined,
+      data: undefined,
+      notifyKeyspaceEvents: undefined,
       // ioredis-mock is connected from the start, and lets everybody in.
-      enableOfflineQueue: true, username: undefined, password: undefined,
+      enableOfflineQueue: true,
+      username: undefined,
+      password: undefined,
       // There is no round trip to save, and it would wait for timers that tests replace.
       enableAutoPipelining: false,
     });

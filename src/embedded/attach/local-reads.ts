@@ -8,14 +8,16 @@
  *              only read").
  * Invariant 2: a command that would be refused or have to wait goes to the server. So a local reply is one that it could have given.
  */
-import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+
 import { isLatchFree } from '../../../native-free-shm/sync/latch.ts';
 import { ALL_LATCHES, ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import { readSizeLimits } from '../../commands/server/size-limits-setting.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { Command } from '../../engine/api/command.ts';
+import { REACH } from '../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
 import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.ts';
 import { TOLERANCE_MS } from '../../engine/dispatch/shard-time.ts';
@@ -42,7 +44,6 @@ import { SizeLimits } from '../../storage/types/size-limits.ts';
 import type { Admission } from './link-memory.ts';
 import { ReadOnlyContext, readOnlySpaces } from './read-only-shards.ts';
 import type { ReadReporter } from './read-reports.ts';
-import { REACH } from '../../engine/api/spec/command-info.ts';
 
 /** These only read, but need what only the server has: the latest use of a key, versions, or the client. */
 const NEEDS_MORE_THAN_KEYS = /^(touch|dump|clusterscan|object\|(freq|idletime|version))$/;

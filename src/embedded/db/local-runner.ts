@@ -13,8 +13,8 @@
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ANSWERED } from '../../engine/api/session/verdict.ts';
-import { recordWaits } from '../../engine/dispatch/replies/durability-waits.ts';
 import { LOADING } from '../../engine/dispatch/gate.ts';
+import { recordWaits } from '../../engine/dispatch/replies/durability-waits.ts';
 import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
 import { sleep } from '../../env/pauses.ts';
 import { Args } from '../../resp/args.ts';

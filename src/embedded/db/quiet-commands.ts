@@ -49,7 +49,7 @@ export class QuietCommands {
     this.worker = worker;
     this.dispatcher = worker.dispatcher;
     this.executor = worker.executor;
-    this.facts = worker.parts.facts;
+    this.facts = worker.deps.facts;
     this.journal = worker.durability.journals[0];
     this.untimedCalls = worker.timing.countdown;
     this.hasRenames = worker.settings.text('rename-command') !== '';

@@ -5,8 +5,9 @@
  *   history of a key                    has the rights of that key
  *   reply of CLIENT ONCE, slot marker   can concern any key, so it needs a pattern for all keys, and all databases
  */
-import { KeyMatcher } from '../../storage/keyspace/patterns/key-matcher.ts';
+
 import { isMarkerKey, isSessionKey, keyOfHistory, mayBeHistoryKey } from '../../storage/keyspace/own-keys.ts';
+import { KeyMatcher } from '../../storage/keyspace/patterns/key-matcher.ts';
 import type { Selector } from './selector.ts';
 
 /** Checks keys against a selector by these rules. It must be told the pattern of each history rule. */

@@ -134,7 +134,8 @@ export class Selector {
     else if (word === 'nocommands' || word === '-@all') this.setAllCommands(false);
     else if (rule.startsWith('~') || rule.startsWith('%')) this.addKeyPattern(rule);
     else if (rule.startsWith('&')) this.addChannelPattern(rule.slice(1));
-    else if (/^[+-]/.test(rule) && isAbsent(word.slice(1), this.catalog)) this.recordRule(word.slice(1), rule[0] === '+');
+    else if (/^[+-]/.test(rule) && isAbsent(word.slice(1), this.catalog))
+      this.recordRule(word.slice(1), rule[0] === '+');
     else if (/^[+-]@/.test(rule)) this.setCategory(word.slice(2), rule[0] === '+');
     else if (rule.startsWith('+')) this.allow(word.slice(1));
     else if (rule.startsWith('-')) this.deny(word.slice(1));

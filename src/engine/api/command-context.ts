@@ -21,20 +21,20 @@ import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits, WORK_PER_STEP } from './budget.ts';
-import { DurabilityRules } from './rules/durability-rules.ts';
+import { LargeValues } from './large-values.ts';
 import { removeExpiredKey } from './records/expired-keys.ts';
 import { KeyChanges } from './records/key-changes.ts';
 import type { KeyVersions } from './records/key-versions.ts';
-import { LargeValues } from './large-values.ts';
-import { MemoryRules } from './rules/memory-rules.ts';
 import { ModifiedKeys } from './records/modified-keys.ts';
-import type { ReadView } from './session/read-view.ts';
-import type { Placement } from './session/placement.ts';
 import type { RecordSink, RecordWriter } from './records/record-sink.ts';
-import { Records, type RecordingOperation } from './records/records.ts';
-import type { Session } from './session/session.ts';
+import { type RecordingOperation, Records } from './records/records.ts';
 import type { StreamSink } from './records/stream-sink.ts';
 import { recordValue } from './records/value-record.ts';
+import { DurabilityRules } from './rules/durability-rules.ts';
+import { MemoryRules } from './rules/memory-rules.ts';
+import type { Placement } from './session/placement.ts';
+import type { ReadView } from './session/read-view.ts';
+import type { Session } from './session/session.ts';
 import type { CommandInfo } from './spec/command-info.ts';
 
 // The compiler turns constants of this module into immediates.

@@ -7,7 +7,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { CommandError } from './command-error.ts';
-import type { LazyCode, Steps } from './command-steps.ts';
+import type { Steps } from './command-steps.ts';
 import type { Session } from './session/session.ts';
 import type { CommandFacts } from './spec/spec.ts';
 
@@ -30,7 +30,7 @@ export interface CommandSpec extends CommandFacts {
    */
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
   run?: DataHandler;
-  /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.past). */
+  /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.readView). */
   runInView?: DataHandler;
   session?: SessionHandler;
   subcommands?: CommandSpec[];

@@ -2,9 +2,9 @@
 
 import type { Args } from '../../resp/args.ts';
 import { COMMAND_CAPACITY } from '../stats/command-stats.ts';
-import { type CommandDirectory, CommandInfo } from './spec/command-info.ts';
 import type { CommandSpec, DataHandler, SessionHandler } from './command-spec.ts';
 import { HTTP_WORDS } from './session/http-request.ts';
+import { type CommandDirectory, CommandInfo } from './spec/command-info.ts';
 import { NameTable } from './spec/name-table.ts';
 import { FLAG } from './spec/spec.ts';
 

@@ -9,8 +9,8 @@ import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { CORE_HEALTH, type HealthCheck } from '../stats/health.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
 import type { RedisModule } from '../stats/modules.ts';
-import type { AddedHelp } from './help-reply.ts';
 import type { CommandSpec, SessionHandler } from './command-spec.ts';
+import type { AddedHelp } from './help-reply.ts';
 import type { MissingCommands } from './spec/unknown-commands.ts';
 
 export interface FeatureDeclarations extends SettingsRules {

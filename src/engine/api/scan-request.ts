@@ -3,8 +3,8 @@
 import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
 import { digitsValue, parseInteger, parseLong } from '../../resp/numbers.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
-import { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
 import { ERR } from './errors.ts';
 
 const DEFAULT_COUNT = 10;

@@ -25,6 +25,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { SAMPLE_EVERY } from '../api/session/hot-keys.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
 import { isSecretArgument } from '../api/spec/secret-arguments.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
@@ -33,7 +34,6 @@ import type { LatencyHistograms } from '../stats/latency-histograms.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
-import type { CommandInfo } from '../api/spec/command-info.ts';
 
 const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
@@ -235,7 +235,13 @@ export class CommandTiming {
     this.recordSlow(command, args, ms, client, event);
   }
 
-  private recordSlow(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, event = eventOf(command)): void {
+  private recordSlow(
+    command: CommandInfo,
+    args: Args,
+    ms: number,
+    client: SlowLogClient,
+    event = eventOf(command),
+  ): void {
     const { deps } = this;
     const micros = ms * 1000;
     const noted = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;

@@ -15,28 +15,28 @@ import type { Users } from '../acl/users.ts';
 import type { CommandTable } from '../api/command.ts';
 import { CommandContext } from '../api/command-context.ts';
 import { JournalSink } from '../api/records/journal-sink.ts';
-import type { Placement } from '../api/session/placement.ts';
 import type { RecordSink } from '../api/records/record-sink.ts';
-import type { ServerContext } from '../api/session/session.ts';
 import { StreamSink } from '../api/records/stream-sink.ts';
+import type { Placement } from '../api/session/placement.ts';
+import type { ServerContext } from '../api/session/session.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
-import { BlockedClients } from './waiting/blocked-clients.ts';
+import { Watches } from './atomic/watches.ts';
 import { CommandTiming } from './command-timing.ts';
 import { Dispatcher } from './dispatcher.ts';
-import { Evictor } from './memory/evictor.ts';
 import { Executor, type ExecutorDeps } from './executor.ts';
 import type { ThreadFacts } from './gate.ts';
 import { LocalExpiries } from './local-expiries.ts';
+import { Evictor } from './memory/evictor.ts';
 import { MemoryBudget } from './memory/memory-budget.ts';
 import { ClientViews } from './modes/client-views.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
 import { PipelineReader } from './pipeline-reader.ts';
-import { ReadyKeys } from './waiting/ready-keys.ts';
 import type { ReplyLedger } from './replies/reply-ledger.ts';
 import type { WorkerRings } from './rings/ring-transport.ts';
-import { Watches } from './atomic/watches.ts';
+import { BlockedClients } from './waiting/blocked-clients.ts';
+import { ReadyKeys } from './waiting/ready-keys.ts';
 
 export interface WorkerDeps {
   commands: CommandTable;
@@ -72,7 +72,7 @@ export interface WorkerDeps {
   hidesUserData?: ExecutorDeps['hidesUserData'];
   /** Creates what session commands see of the thread. */
   makeContext: (
-    own: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
+    own: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
   ) => ServerContext;
   /** Gets the duration of each eviction cycle, in ms. */
   recordEviction?: (ms: number) => void;
@@ -160,24 +160,31 @@ export function createWorker(deps: WorkerDeps): Engine {
   const watches = new Watches(interests, access.latches, clients, cleanup);
   const queues = interests.map((table) => new WaiterQueues(table));
   const blocked = new BlockedClients({
-    queues, latches: access.latches, clients, cleanup, worker: rings.worker,
+    queues,
+    latches: access.latches,
+    clients,
+    cleanup,
+    worker: rings.worker,
     nowMs: deps.monotonicMs,
     schedule: deps.scheduleBlocked,
   });
   // Blocked clients need a context of their own, because they are served while another command runs.
   const serving = new CommandContext({
-    ...deps, spaces: access.spaces, shardOfSlot: access.shardOfSlot, sinks: recordSinks(deps),
+    ...deps,
+    spaces: access.spaces,
+    shardOfSlot: access.shardOfSlot,
+    sinks: recordSinks(deps),
     stream: streamSink(deps),
     modified: ctx.modified,
     keyChanges: ctx.keyChanges,
   });
   const readyKeys = new ReadyKeys({
     queues,
-      clients,
-      users: deps.users,
-      outgoing: blocked.outgoing,
-      uptimeMs: deps.uptimeMs,
-      nowMs: deps.nowMs,
+    clients,
+    users: deps.users,
+    outgoing: blocked.outgoing,
+    uptimeMs: deps.uptimeMs,
+    nowMs: deps.nowMs,
     executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
   });
   const localExpiries = new LocalExpiries(executor, deps.uptimeMs);
@@ -208,8 +215,19 @@ export function createWorker(deps: WorkerDeps): Engine {
   const dispatcher = new Dispatcher({
     readViews,
     stream: server.replication,
-    server, watches, blocked, executor, timing, readyKeys, rings, facts, evictor, reply: deps.reply,
-    latchPriority: access.latchPriority, counters: deps.counters, ownerOf: access.owners.ofShard,
+    server,
+    watches,
+    blocked,
+    executor,
+    timing,
+    readyKeys,
+    rings,
+    facts,
+    evictor,
+    reply: deps.reply,
+    latchPriority: access.latchPriority,
+    counters: deps.counters,
+    ownerOf: access.owners.ofShard,
   });
   return {
     ctx,

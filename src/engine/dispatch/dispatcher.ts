@@ -20,18 +20,30 @@ import type { Command, CommandTable } from '../api/command.ts';
 import type { Placement } from '../api/session/placement.ts';
 import { REPLY_MODE } from '../api/session/reply-mode.ts';
 import type { ServerContext, Session } from '../api/session/session.ts';
-import { FLAG } from '../api/spec/spec.ts';
 import { QUEUED_HEAP_BYTES, type Transaction } from '../api/session/transaction.ts';
-import { ANSWERED, BUSY, CONFIRM, DONE, GATE, LATER, PARKED, REDIRECT, RUN, type Verdict } from '../api/session/verdict.ts';
+import {
+  ANSWERED,
+  BUSY,
+  CONFIRM,
+  DONE,
+  GATE,
+  LATER,
+  PARKED,
+  REDIRECT,
+  RUN,
+  type Verdict,
+} from '../api/session/verdict.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
+import { FLAG } from '../api/spec/spec.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import type { BlockedClients } from './waiting/blocked-clients.ts';
+import { flagsWithScript } from './atomic/script-flags.ts';
+import { Scripts } from './atomic/scripts.ts';
+import { Transactions } from './atomic/transactions.ts';
+import type { Watches } from './atomic/watches.ts';
 import { reportFailure } from './command-failures.ts';
-import { CommandReplies } from './replies/command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
-import type { Evictor } from './memory/evictor.ts';
 import type { Executor } from './executor.ts';
-import { ForwardedCommands } from './rings/forwarded-commands.ts';
 import {
   FEW_ARGUMENTS,
   type GateFacts,
@@ -43,23 +55,22 @@ import {
   refuseToSubscriber,
   whileSlotWaits,
 } from './gate.ts';
-import { hasLongPayload } from './waiting/long-payloads.ts';
+import type { Evictor } from './memory/evictor.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, usesKeys } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
-import { PausedCommands } from './waiting/paused-commands.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
-import type { ReadyKeys } from './waiting/ready-keys.ts';
+import { CommandReplies } from './replies/command-replies.ts';
+import { ForwardedCommands } from './rings/forwarded-commands.ts';
 import { decodeForward, decodeServed, encodeServed, MESSAGE } from './rings/ring-messages.ts';
 import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
-import { flagsWithScript } from './atomic/script-flags.ts';
-import { Scripts } from './atomic/scripts.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
-import { Transactions } from './atomic/transactions.ts';
+import type { BlockedClients } from './waiting/blocked-clients.ts';
+import { hasLongPayload } from './waiting/long-payloads.ts';
+import { PausedCommands } from './waiting/paused-commands.ts';
+import type { ReadyKeys } from './waiting/ready-keys.ts';
 import { WaitingCommands } from './waiting/waiting-commands.ts';
-import type { Watches } from './atomic/watches.ts';
-import type { CommandInfo } from '../api/spec/command-info.ts';
 
 const CHANGES = COUNTER.changes;
 const QUEUE_FULL = 'OOM there is no room for another queued command';
@@ -156,7 +167,12 @@ export class Dispatcher {
     const { reads } = server.pushes;
     const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies, reads }));
     this.waiting = new WaitingCommands({
-      ...deps, transport, replies, forwarded, transactions, scripts,
+      ...deps,
+      transport,
+      replies,
+      forwarded,
+      transactions,
+      scripts,
       dispatchAgain: this.dispatchAgain,
     });
   }

@@ -10,11 +10,11 @@ import { busyError, ERR } from '../api/errors.ts';
 import { isHttpRequest, turnAway } from '../api/session/http-request.ts';
 import { protectedRefusal } from '../api/session/local-client.ts';
 import type { Session } from '../api/session/session.ts';
+import type { CommandInfo } from '../api/spec/command-info.ts';
 import { FLAG } from '../api/spec/spec.ts';
+import { arityError, unknownCommandError, unknownSubcommandError } from '../api/spec/unknown-commands.ts';
 import { RUNS } from '../scripting/script-store.ts';
 import { refuseByRights } from './rights.ts';
-import { arityError, unknownCommandError, unknownSubcommandError } from '../api/spec/unknown-commands.ts';
-import type { CommandInfo } from '../api/spec/command-info.ts';
 
 const NOAUTH = 'NOAUTH Authentication required.';
 const NOT_IN_MULTI = 'ERR CommandInfo not allowed inside a transaction';
@@ -92,7 +92,9 @@ export function refuseToSubscriber(session: Session, command: CommandInfo): stri
 /** Returns the error or null. The connection of a replica carries the stream, and only acknowledgements come back. */
 export function refuseToStreamReader(command: CommandInfo): string | null {
   if (command.fullName === 'replconf') return null;
-  return !command.hasDataHandler ? 'ERR Replica can only send REPLCONF' : "ERR Replica can't interact with the keyspace";
+  return !command.hasDataHandler
+    ? 'ERR Replica can only send REPLCONF'
+    : "ERR Replica can't interact with the keyspace";
 }
 
 /** Clears the role from the state bits while a request waits for its slot: a replica holds the slots that it has won until it is their master. */

@@ -7,10 +7,10 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
-import { keyPositions } from '../api/spec/command-keys.ts';
 import { type HotKeys, requestBytes, SAMPLE_EVERY } from '../api/session/hot-keys.ts';
-import type { SlotLoads } from '../stats/slot-loads.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
+import { keyPositions } from '../api/spec/command-keys.ts';
+import type { SlotLoads } from '../stats/slot-loads.ts';
 
 /** A call that takes this long for each argument is always charged: that adds less than 1 % to it. */
 const LONG_MICROS = 15;

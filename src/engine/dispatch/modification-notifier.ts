@@ -7,7 +7,7 @@ import { HASH_EVENT, type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/ke
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
 import { INTEREST, NOTIFY, SHARD } from '../../storage/shard/shared-memory.ts';
-import type { CommandContext, ChangeListeners } from '../api/command-context.ts';
+import type { ChangeListeners, CommandContext } from '../api/command-context.ts';
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { LocalExpiries } from './local-expiries.ts';

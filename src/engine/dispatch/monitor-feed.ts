@@ -2,8 +2,8 @@
 
 import type { Args } from '../../resp/args.ts';
 import type { Command } from '../api/command.ts';
-import { isSecretArgument } from '../api/spec/secret-arguments.ts';
 import type { Session } from '../api/session/session.ts';
+import { isSecretArgument } from '../api/spec/secret-arguments.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { EventLog } from '../pubsub/event-log.ts';
 import { appendMonitorLine } from '../pubsub/monitor-lines.ts';

@@ -27,11 +27,11 @@ import type { Session } from '../api/session/session.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { SPIN_MICROS } from './command-latches.ts';
-import type { CommandReplies } from './replies/command-replies.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import type { GateFacts } from './gate.ts';
 import { MAX_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import type { CommandReplies } from './replies/command-replies.ts';
 
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 /** Commands with longer arguments run alone, because they keep the latch longer. */
@@ -116,7 +116,12 @@ export class PipelineBatch {
     const { commands, args: all, count } = pipeline;
     const first = commands[from];
     const second = commands[from + 1];
-    if (!this.isBatchable(first, all[from]) || !this.isBatchable(second, all[from + 1]) || !this.sessionAllowsBatch(session)) return 0;
+    if (
+      !this.isBatchable(first, all[from]) ||
+      !this.isBatchable(second, all[from + 1]) ||
+      !this.sessionAllowsBatch(session)
+    )
+      return 0;
     this.stateBits = this.facts.stateBits();
     if ((this.stateBits & (first!.gateBits | second!.gateBits)) !== 0) return 0;
     if ((this.stateBits & GENERATION_BITS) !== this.host.generation) this.host.renew(this.stateBits);
@@ -200,7 +205,9 @@ export class PipelineBatch {
 
   private canJoin(session: Session, command: Command | null, args: Args): boolean {
     return (
-      this.isBatchable(command, args) && (this.stateBits & command!.gateBits) === 0 && this.isAllowed(session, command!, args)
+      this.isBatchable(command, args) &&
+      (this.stateBits & command!.gateBits) === 0 &&
+      this.isAllowed(session, command!, args)
     );
   }
 

@@ -10,9 +10,9 @@ import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../api/command.ts';
 import { BUSY, DONE, GATE, type Verdict } from '../api/session/verdict.ts';
 import type { Executor } from './executor.ts';
-import { continueBuild } from './waiting/long-payloads.ts';
 import { NO_SUCH_DATABASE } from './record-errors.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { continueBuild } from './waiting/long-payloads.ts';
 
 /** Where the records come from. It decides which clock they see, and who else gets them. */
 export interface RecordSource {

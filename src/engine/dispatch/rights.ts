@@ -83,5 +83,10 @@ function record(session: Session, command: CommandInfo, args: Args, denial: numb
   const part = deniedPart(denial);
   if (part === DENIED.command) return recordRefusal(session, 'command', command.shownName, inScript);
   const name = args.textPrefix(deniedArgument(denial), MAX_OBJECT_BYTES);
-  recordRefusal(session, part === DENIED.key ? 'key' : part === DENIED.database ? 'database' : 'channel', name, inScript);
+  recordRefusal(
+    session,
+    part === DENIED.key ? 'key' : part === DENIED.database ? 'database' : 'channel',
+    name,
+    inScript,
+  );
 }

@@ -6,10 +6,10 @@ import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { keyPositions } from '../api/spec/command-keys.ts';
 import { ERR } from '../api/errors.ts';
+import { type CommandInfo, REACH } from '../api/spec/command-info.ts';
+import { keyPositions } from '../api/spec/command-keys.ts';
 import { SHARD_CHOICE } from '../api/spec/spec.ts';
-import { REACH, type CommandInfo } from '../api/spec/command-info.ts';
 
 /** Outcomes of `route` that are not a shard. */
 export const SEVERAL_SHARDS = -1;

@@ -14,12 +14,12 @@
  * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun closes the earlier ones.
  */
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
-import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { EVENT, type EventLog, RECORD_HEADER_BYTES } from './event-log.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** Kinds of subscriptions. */
 export const TOPIC = { channel: 0, pattern: 1, shardChannel: 2 } as const;

@@ -7,8 +7,9 @@
  *   value for good.
  * Invariant 3: a key that is not remembered for lack of memory is followed by EVENT.trackingFull, which empties the caches of all readers.
  */
-import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
+import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ALL_SHARDS, EVENT, type EventLog, type LogRecord, WANT } from './event-log.ts';
 import { type KeyChange, type Prefix, PrefixTable } from './prefix-table.ts';

@@ -238,7 +238,10 @@ const REPLICATION = { REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2,
 
 function constants(version: string): Record<string, LuaValue> {
   return {
-    LOG_DEBUG: 0, LOG_VERBOSE: 1, LOG_NOTICE: 2, LOG_WARNING: 3,
+    LOG_DEBUG: 0,
+    LOG_VERBOSE: 1,
+    LOG_NOTICE: 2,
+    LOG_WARNING: 3,
     REDIS_VERSION: version,
     REDIS_VERSION_NUM: versionNumber(version),
     SERVER_NAME: 'skein',

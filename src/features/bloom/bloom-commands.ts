@@ -1,4 +1,6 @@
 /** The table of the BF commands. `since` is the version of RedisBloom, as in Redis. */
+
+import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   commandFamily,
@@ -15,7 +17,6 @@ import {
   token,
 } from '../../engine/api/spec/spec-parts.ts';
 import { bfAdd, bfCard, bfExists, bfInfo, bfInsert, bfMadd, bfMexists, bfReserve } from './filter-handlers.ts';
-import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {

@@ -8,12 +8,12 @@
  * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these four numbers and the bits are the whole state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
 import { type Extent, extentFor, layerBytes, MAX_HASHES, MAX_LAYERS, type Shape } from './filter-shape.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_BLOOM = 9;
@@ -21,8 +21,15 @@ export const TYPE_BLOOM = 9;
 export const PAGE_BYTES = 16 * 1024;
 /** `bytes` is the length of the row of bits, and `pageBytes` the part of it that has pages. */
 export const ROOT = {
-  capacity: 0, expansion: 1, hashes: 2, items: 3,
-  layers: 4, totalCapacity: 5, bytes: 6, pageBytes: 7, directory: 8,
+  capacity: 0,
+  expansion: 1,
+  hashes: 2,
+  items: 3,
+  layers: 4,
+  totalCapacity: 5,
+  bytes: 6,
+  pageBytes: 7,
+  directory: 8,
 } as const;
 const ROOT_BYTES = 48;
 

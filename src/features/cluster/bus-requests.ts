@@ -2,7 +2,9 @@
 import type { BusCommand } from './bus/bus-types.ts';
 
 /** The orders of DEBUG CLUSTERLINK KILL and DEBUG DROP-CLUSTER-PACKET-FILTER. */
-export type LinkRequest = { name: 'kill-link'; node: string; direction: string } | { name: 'drop-packets'; type: number };
+export type LinkRequest =
+  | { name: 'kill-link'; node: string; direction: string }
+  | { name: 'drop-packets'; type: number };
 
 /** The acceptor adds `hasKeys`, because the answer must hold until the command is done. */
 type WithoutKeys<T> = T extends unknown ? Omit<T, 'hasKeys'> : never;

@@ -8,7 +8,17 @@ import { FLAG } from './bus/packet.ts';
 function clusterNode(record: NodeRecord): TopologyNode {
   const { id, groupId, ip, hostname, zone, port, tlsPort, busPort, master, epoch, slots, flags } = record;
   return {
-    id, groupId, ip, hostname, zone, port, tlsPort, busPort, master, epoch, slots,
+    id,
+    groupId,
+    ip,
+    hostname,
+    zone,
+    port,
+    tlsPort,
+    busPort,
+    master,
+    epoch,
+    slots,
     health: (flags & FLAG.failed) === 0 ? 'online' : 'fail',
     flags: flagsText(flags).split(','),
   };

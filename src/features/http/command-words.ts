@@ -1,6 +1,7 @@
 /** Commands as clients write them in JSON: arrays of strings and numbers. `{"base64":"…"}` stands for bytes that are no text. */
+
+import type { CommandDirectory, CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { CommandArgument, CommandWords } from './command-frames.ts';
-import type { CommandInfo, CommandDirectory } from '../../engine/api/spec/command-info.ts';
 
 const NO_COMMAND = 'ERR a command must be a JSON array of strings and numbers that begins with its name';
 const NO_COMMANDS = 'ERR the body must be a JSON array of commands';

@@ -1,12 +1,12 @@
 /** The feature HTTP: metrics, REST commands and the dashboard. It is always on, because CONFIG SET can open its port at any time. */
 
 import type { AddressInfo } from 'node:net';
+import { addressText, reachableHost } from '../../env/addresses.ts';
 import type { Feature } from '../../server/main/feature.ts';
 import { createHttpMemory, HISTORY_STEP_MS, type HttpMemory } from './http-memory.ts';
 import { HTTP_SETTINGS } from './http-settings.ts';
 import { HttpSockets } from './http-sockets.ts';
 import { refuseHttp } from './refused-request.ts';
-import { addressText, reachableHost } from '../../env/addresses.ts';
 
 declare module '../../server/threads/thread-messages.ts' {
   interface FeatureMemory {
@@ -37,7 +37,9 @@ export const HTTP: Feature = {
     const { server, settings, clients, handshakes, start } = worker;
     // HttpSockets loads the HTTP server only when there is a port.
     const sockets = new HttpSockets({
-      server, handshakes, memory: start.features.http!,
+      server,
+      handshakes,
+      memory: start.features.http!,
       finished: () => worker.countFinished(),
       open: (socket, sink) => clients.open(socket, sink),
     });

@@ -54,9 +54,13 @@ export class HttpPort {
     };
     this.server = createServer(
       {
-        headersTimeout: HEADERS_MS, requestTimeout: REQUEST_MS, keepAliveTimeout: IDLE_MS,
-        connectionsCheckingInterval: CHECK_MS, maxHeaderSize: MAX_HEADER_BYTES,
-        IncomingMessage: IncomingRequest, requireHostHeader: false,
+        headersTimeout: HEADERS_MS,
+        requestTimeout: REQUEST_MS,
+        keepAliveTimeout: IDLE_MS,
+        connectionsCheckingInterval: CHECK_MS,
+        maxHeaderSize: MAX_HEADER_BYTES,
+        IncomingMessage: IncomingRequest,
+        requireHostHeader: false,
       },
       (request, response) => this.onRequest(request, response),
     );

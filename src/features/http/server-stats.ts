@@ -1,7 +1,7 @@
 /** Serves `/figures`, the dashboard's statistics, and `/figures/history`. All counts begin with the process, so that readers can compute differences. */
 
-import { infoCommands } from '../../engine/api/spec/info-commands.ts';
 import type { ServerContext } from '../../engine/api/session/session.ts';
+import { infoCommands } from '../../engine/api/spec/info-commands.ts';
 import { infoText } from '../../engine/stats/info.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
 import type { Figures } from './command-connection.ts';
@@ -24,7 +24,8 @@ export function answerStats(exchange: HttpExchange): void {
 function serverStats(server: ServerContext, { dashboardLoad }: Figures): object {
   return {
     ...dashboardLoad.totals(),
-    startedMs: unixMsOf(server, server.startedMs), runId: server.runId,
+    startedMs: unixMsOf(server, server.startedMs),
+    runId: server.runId,
     info: infoText(server, INFO_SECTIONS, infoCommands(server.commands)),
     ownCommands: dashboardLoad.commands(),
     workers: workerStats(server),
@@ -43,7 +44,9 @@ export interface WorkerStats {
 export function workerStats({ counters, clients, owners }: ServerContext): WorkerStats[] {
   const [commands, busyMs] = [counters.perThread('commandsProcessed'), counters.perThread('busyMs')];
   return Array.from({ length: Math.max(...owners.running()) + 1 }, (_, worker) => ({
-    busyMs: busyMs[worker], commands: commands[worker], clients: clients.countOf(worker),
+    busyMs: busyMs[worker],
+    commands: commands[worker],
+    clients: clients.countOf(worker),
   }));
 }
 
@@ -70,10 +73,12 @@ export function shardStats(server: ServerContext, shard: number): ShardStats {
   for (let db = 0; db < server.databases; db++) keys += space.count(db);
   return {
     keys,
-      bytes: space.arena.liveBytes(),
-      latchWaits: server.latchWaits(shard),
-      busyMicros: server.shardLoads.busyMicros(shard),
-    journalHead: journal.head(), journalWritten: journal.written(), journalDurable: journal.durable(),
+    bytes: space.arena.liveBytes(),
+    latchWaits: server.latchWaits(shard),
+    busyMicros: server.shardLoads.busyMicros(shard),
+    journalHead: journal.head(),
+    journalWritten: journal.written(),
+    journalDurable: journal.durable(),
     fileBytes: journal.fileBytes(),
   };
 }

@@ -1,5 +1,6 @@
 /** The table of the JSON commands. `since` is the version of RedisJSON, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
+import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -42,7 +43,6 @@ import {
 import { jsonMerge } from './commands/merge-patch.ts';
 import { jsonSet, LongValue } from './commands/set-documents.ts';
 import { jsonMset } from './commands/set-many.ts';
-import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
@@ -63,15 +63,25 @@ const PER_MATCH = 'number | null | (number | null)[]';
 const NUMBERS = '(number | bigint | null)[]';
 /** The types that the methods of `server.db` return. */
 const RESULTS: Readonly<Record<string, string | undefined>> = {
-  'json.get': 'S | null', 'json.mget': '(S | null)[]', 'json.arrpop': 'S | null | (S | null)[]',
-  'json.set': "'OK' | null", 'json.merge': "'OK' | null", 'json.mset': "'OK'",
-  'json.del': 'number', 'json.forget': 'number', 'json.clear': 'number',
-  'json.numincrby': NUMBERS, 'json.nummultby': NUMBERS,
-  'json.strlen': PER_MATCH, 'json.arrlen': PER_MATCH, 'json.objlen': PER_MATCH, 'json.arrindex': PER_MATCH,
+  'json.get': 'S | null',
+  'json.mget': '(S | null)[]',
+  'json.arrpop': 'S | null | (S | null)[]',
+  'json.set': "'OK' | null",
+  'json.merge': "'OK' | null",
+  'json.mset': "'OK'",
+  'json.del': 'number',
+  'json.forget': 'number',
+  'json.clear': 'number',
+  'json.numincrby': NUMBERS,
+  'json.nummultby': NUMBERS,
+  'json.strlen': PER_MATCH,
+  'json.arrlen': PER_MATCH,
+  'json.objlen': PER_MATCH,
+  'json.arrindex': PER_MATCH,
   'json.strappend': PER_MATCH,
-    'json.arrappend': PER_MATCH,
-    'json.arrinsert': PER_MATCH,
-    'json.arrtrim': PER_MATCH,
+  'json.arrappend': PER_MATCH,
+  'json.arrinsert': PER_MATCH,
+  'json.arrtrim': PER_MATCH,
 };
 
 /** Returns a function that describes commands with these flags and this key. */
@@ -85,7 +95,9 @@ function commandsWith(flags: FlagName[], key: KeySpec) {
     details: Partial<CommandSpec> = {},
   ): CommandSpec =>
     family(name, '1.0.0', arity, [...flags, 'module'], [key], {
-      summary, arguments: args, run: replyingErrors(run),
+      summary,
+      arguments: args,
+      run: replyingErrors(run),
       complexity: 'O(N) for the N bytes of the values that the path visits',
       result: RESULTS[name],
       ...details,

@@ -5,9 +5,9 @@
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { type Dialect, EXACT_DIALECT, OWN_DIALECT, REDIS_7 } from '../../storage/keyspace/rdb/dialects.ts';
 import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { type Dialect, EXACT_DIALECT, OWN_DIALECT, REDIS_7 } from '../../storage/keyspace/rdb/dialects.ts';
 import { isLossyIn, PAYLOAD_TAIL_BYTES, payloadOf, rdbTypeIn } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import { payloadVersionFor } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { RdbValueWriter } from '../../storage/keyspace/rdb/rdb-value-writer.ts';

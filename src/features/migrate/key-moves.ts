@@ -1,12 +1,12 @@
 /** The MIGRATE commands of one worker's clients: their locks and their replies. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
+import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { INTEREST } from '../../storage/shard/shared-memory.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
-import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 
 interface Move {
   session: Session;
@@ -72,7 +72,7 @@ export class KeyMoves {
 
   /** Locks all keys or none. Returns null if there is no memory for the locks. */
   private lock(ctx: CommandContext, keys: readonly Buffer[]): Move['locks'] | null {
-    const { interests } = this.worker.parts;
+    const { interests } = this.worker.deps;
     const locks: Move['locks'] = new Map();
     for (const [shard, own] of Map.groupBy(keys, (key) => ctx.shardOfKey(key, 0, key.length)))
       locks.set(
@@ -85,13 +85,13 @@ export class KeyMoves {
   }
 
   private async run(move: Move): Promise<void> {
-    const { shardSteps, parts, access } = this.worker;
+    const { shardSteps, deps, access } = this.worker;
     const error = await move.transfer.run((early) => this.answer(move, early));
     this.transfers.delete(move.transfer);
     for (const [shard, locks] of move.locks) {
       while (locks.length > 0) {
         await shardSteps.read(shard, () => {
-          for (const lock of locks.splice(-LOCKS_PER_STEP)) parts.interests[shard].unlock(lock);
+          for (const lock of locks.splice(-LOCKS_PER_STEP)) deps.interests[shard].unlock(lock);
         });
       }
     }

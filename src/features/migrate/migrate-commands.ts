@@ -1,5 +1,6 @@
 /** The declaration of MIGRATE. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import {
   block,
   commandFamily,
@@ -17,7 +18,6 @@ import {
   token,
 } from '../../engine/api/spec/spec-parts.ts';
 import { migrate, migratedKeys } from './migrate.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = commandFamily('generic', 'keyspace');
 

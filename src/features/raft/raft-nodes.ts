@@ -34,8 +34,16 @@ export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): 
     const own = (member.raftPort === 0 ? undefined : slots.get(member.id)) ?? [];
     const master = own.length > 0 || leader === null ? null : nodeName(raft, leader.id);
     return {
-      id, groupId: master ?? id, master, epoch, slots: own, ip: member.host, hostname: '',
-      port: isTls ? 0 : member.port, tlsPort: isTls ? member.port : 0, busPort: member.raftPort,
+      id,
+      groupId: master ?? id,
+      master,
+      epoch,
+      slots: own,
+      ip: member.host,
+      hostname: '',
+      port: isTls ? 0 : member.port,
+      tlsPort: isTls ? member.port : 0,
+      busPort: member.raftPort,
       health: isReachable(raft, member.id) ? 'online' : 'fail',
     };
   });

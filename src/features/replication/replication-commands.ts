@@ -1,5 +1,6 @@
 /** Commands of replication. */
 
+import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -16,7 +17,6 @@ import {
 import { psync, replconf, sync } from './replica-link.ts';
 import { failover, replicaof, role } from './replication.ts';
 import { wait, waitaof } from './wait.ts';
-import type { CommandSpec } from '../../engine/api/command-spec.ts';
 
 const command = sessionCommandFamily('server');
 const waiter = commandFamily('generic', 'connection');

@@ -6,6 +6,7 @@
 import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
+import { type CommandSpec, replyingErrors } from '../../engine/api/command-spec.ts';
 import { resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -14,7 +15,6 @@ import type { IndexDefinition } from './definitions/schema.ts';
 import { checkRights } from './index-rights.ts';
 import { SearchError, shown } from './search-error.ts';
 import { textsOf, Words } from './words.ts';
-import { type CommandSpec, replyingErrors } from '../../engine/api/command-spec.ts';
 
 export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 

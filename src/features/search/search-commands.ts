@@ -1,5 +1,6 @@
 /** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
+import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandDocArgument, FlagName, ResultType } from '../../engine/api/spec/spec.ts';
 import {
@@ -42,7 +43,6 @@ import {
   SEARCH_ARGUMENTS,
   SEARCH_RESULT,
 } from './search-syntax.ts';
-import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
@@ -63,9 +63,15 @@ function definer(
   details: Partial<CommandSpec> = {},
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['write', ...flags, 'module'], [], {
-    summary, arguments: args, run, reach: 'all', isWrapped: true,
+    summary,
+    arguments: args,
+    run,
+    reach: 'all',
+    isWrapped: true,
     runsOnClientThread: true,
-    complexity: 'O(1); the keys are read in steps', result: "'OK'", ...details,
+    complexity: 'O(1); the keys are read in steps',
+    result: "'OK'",
+    ...details,
   });
 }
 
@@ -79,7 +85,11 @@ function query(
   unknown = (index: string): string => `${index}: no such index`,
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
-    summary, arguments: args, result, reach: 'all', runsOnClientThread: true,
+    summary,
+    arguments: args,
+    result,
+    reach: 'all',
+    runsOnClientThread: true,
     complexity: 'O(N) for N documents, in steps',
     ...queryHandlers(command, unknown),
   });
@@ -95,9 +105,14 @@ function cursorCommand(
   result: ResultType,
 ): CommandSpec {
   return family(name, '1.1.0', arity, ['readonly', 'noscript', 'module'], [], {
-    summary, arguments: [INDEX, integer('cursor-id'), ...more], complexity: 'O(N) for N rows',
-    reach: 'chosen', shardChoice: () => CURSOR_SHARD, runsOnClientThread: true,
-    run: replyingErrors(run), result,
+    summary,
+    arguments: [INDEX, integer('cursor-id'), ...more],
+    complexity: 'O(N) for N rows',
+    reach: 'chosen',
+    shardChoice: () => CURSOR_SHARD,
+    runsOnClientThread: true,
+    run: replyingErrors(run),
+    result,
   });
 }
 
@@ -148,9 +163,11 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
   family('ft._list', '2.0.0', -1, ['readonly', 'module'], [], {
     summary: 'Returns the names of all indexes, or the commands that create them.',
-      complexity: 'O(N) for N indexes',
-    arguments: [optionalToken('WITHCODE')], result: { withcode: 'S[][][]', otherwise: 'S[]' },
-    reach: 'all', run: replyingErrors(ftList),
+    complexity: 'O(N) for N indexes',
+    arguments: [optionalToken('WITHCODE')],
+    result: { withcode: 'S[][][]', otherwise: 'S[]' },
+    reach: 'all',
+    run: replyingErrors(ftList),
   }),
   query('ft.search', -3, ftSearch, 'Returns the documents that match a query.', SEARCH_ARGUMENTS, SEARCH_RESULT),
   query(
@@ -191,7 +208,10 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')], 'S[]'),
   container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {
-      summary: 'Returns options of search.', complexity: 'O(1)', arguments: [text('option')], session: configGet,
+      summary: 'Returns options of search.',
+      complexity: 'O(1)',
+      arguments: [text('option')],
+      session: configGet,
     }),
     helpCommand(
       'FT.CONFIG',

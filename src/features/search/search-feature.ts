@@ -22,7 +22,10 @@ export const SEARCH: Feature = {
   ],
   info: [
     {
-      name: 'search', title: 'Search', after: 'modules', isDefault: false,
+      name: 'search',
+      title: 'Search',
+      after: 'modules',
+      isDefault: false,
       write({ features, spaces }, fields) {
         const sum = (of: (index: NonNullable<(typeof spaces)[number]['index']>) => number): number =>
           spaces.reduce((total, { index }) => total + (index ? of(index) : 0), 0);

@@ -133,8 +133,8 @@ class Upkeep {
   }
 
   dropUnused(): void {
-    const { access, executor, host, parts, scripting, start } = this.worker;
-    const bits = parts.facts.stateBits();
+    const { access, executor, host, deps, scripting, start } = this.worker;
+    const bits = deps.facts.stateBits();
     const nowMs = host.clock.uptimeMs();
     const decides = (bits & STATE.replica) === 0 && access.spaces.every(({ shard }) => executor.ctx.leads(shard));
     this.decidesSinceMs = decides ? (this.decidesSinceMs ?? nowMs) : null;

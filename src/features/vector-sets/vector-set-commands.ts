@@ -1,5 +1,6 @@
 /** The table of the commands of vector sets. */
 
+import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   block,
@@ -21,7 +22,6 @@ import {
 import { vadd, vrem, vsetattr } from './change-elements.ts';
 import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } from './read-elements.ts';
 import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
-import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {

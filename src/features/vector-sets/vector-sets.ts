@@ -13,6 +13,7 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/tables/ordered-tree.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -21,7 +22,6 @@ import { compareBytes } from '../../storage/types/sorted-sets/score-range.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
 import { VectorRows } from '../vectors/vector-rows.ts';
 import { decode, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 export const TYPE_VECTOR_SET = 10;
 /** The longest name and the longest attributes, in bytes. Both become strings in a search. */

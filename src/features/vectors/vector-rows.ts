@@ -1,5 +1,6 @@
 /** Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and keeps the true vectors. */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, normalize, normalizingFactor } from './distances.ts';
 import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
@@ -16,7 +17,6 @@ import {
   rowBytesFor,
   rowsPerBlockFor,
 } from './row-layout.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const MIN_DIRECTORY_BYTES = 16;
 
@@ -104,7 +104,13 @@ export class VectorRows {
     if (scratch.length < 2 * dimensions) scratch = new Float64Array(2 * dimensions);
     const factor = this.metric(root) === 'COSINE' ? normalizingFactor(vector) : 1;
     const point = factor === null ? normalize(vector, scratch.subarray(0, dimensions)) : vector;
-    this.writeRow(root, this.arena.view[block >>> SEGMENT_SHIFT], ((block & OFFSET_MASK) << 4) + offset, point, factor ?? 1);
+    this.writeRow(
+      root,
+      this.arena.view[block >>> SEGMENT_SHIFT],
+      ((block & OFFSET_MASK) << 4) + offset,
+      point,
+      factor ?? 1,
+    );
   }
 
   /** Removes the vector of a row, and returns false if it has none. Allocates nothing. */
@@ -243,7 +249,12 @@ export class VectorRows {
 
   private copy(from: number, to: number, bytes: number): void {
     const start = (from & OFFSET_MASK) << 4;
-    this.arena.buf[from >>> SEGMENT_SHIFT].copy(this.arena.buf[to >>> SEGMENT_SHIFT], (to & OFFSET_MASK) << 4, start, start + bytes);
+    this.arena.buf[from >>> SEGMENT_SHIFT].copy(
+      this.arena.buf[to >>> SEGMENT_SHIFT],
+      (to & OFFSET_MASK) << 4,
+      start,
+      start + bytes,
+    );
   }
 
   private word(block: number, index: number): number {

@@ -9,12 +9,13 @@
  * The kernel gives q'·r for the rounded q' and r. By the inequality of Cauchy and Schwarz it is off by at most
  * |q'| × (error of r) + (error of q') × (|r| + error of r). So a row is left out only if it is certainly too far.
  */
+
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
 import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round distances to float32. */
 const SLACK = 2 ** -21;

@@ -21,8 +21,17 @@ import { VariableTypes } from './variable-types.ts';
 
 /** What compiled code calls by name. */
 const SCOPE: Record<string, unknown> = {
-  ...operators, ...codeFunctions, ...coroutines,
-  run, look, overflow, MAX_DEPTH, all, counted, Table: LuaTable, NONE: NO_RESULTS,
+  ...operators,
+  ...codeFunctions,
+  ...coroutines,
+  run,
+  look,
+  overflow,
+  MAX_DEPTH,
+  all,
+  counted,
+  Table: LuaTable,
+  NONE: NO_RESULTS,
 };
 const SCOPE_NAMES = Object.keys(SCOPE);
 const SCOPE_VALUES = Object.values(SCOPE);

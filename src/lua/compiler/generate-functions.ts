@@ -18,7 +18,9 @@ const END = '\u0003';
 export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   const outer = ctx.current;
   const own: FunctionCode = {
-    body, isLoop: false, mayRecurse: false,
+    body,
+    isLoop: false,
+    mayRecurse: false,
     owned: new Set(),
     temporaries: 0,
     maxTemporaries: 0,

@@ -219,6 +219,23 @@ function gcinfo(): LuaResults {
 }
 
 export const baseFunctions: Record<string, LuaFunction> = {
-  assert, collectgarbage, error, gcinfo, getmetatable, ipairs, next, pairs, pcall, rawequal, rawget, rawset,
-  select, setmetatable, tonumber, tostring, type, unpack, xpcall,
+  assert,
+  collectgarbage,
+  error,
+  gcinfo,
+  getmetatable,
+  ipairs,
+  next,
+  pairs,
+  pcall,
+  rawequal,
+  rawget,
+  rawset,
+  select,
+  setmetatable,
+  tonumber,
+  tostring,
+  type,
+  unpack,
+  xpcall,
 };

@@ -114,7 +114,16 @@ const { acos, asin, atan, atan2, cos, cosh, exp, log, log10, sin, sinh, sqrt, ta
 const simple = { acos, asin, atan, cos, cosh, exp, log, log10, sin, sinh, sqrt, tan, tanh };
 
 export const mathLibrary = LuaTable.of({
-  abs, ceil, floor, frexp, ldexp, max, min, modf, random, randomseed,
+  abs,
+  ceil,
+  floor,
+  frexp,
+  ldexp,
+  max,
+  min,
+  modf,
+  random,
+  randomseed,
   ...Object.fromEntries(Object.entries(simple).map(([name, compute]) => [name, unary(name, compute)])),
   atan2: binary('atan2', atan2),
   deg: unary('deg', (x) => x / RADIANS_PER_DEGREE),

@@ -175,6 +175,19 @@ function dump(f: LuaValue): string {
 }
 
 export const stringLibrary = LuaTable.of({
-  byte, char, dump, find, format, gmatch, gsub, len, lower, match, rep, reverse, sub, upper,
+  byte,
+  char,
+  dump,
+  find,
+  format,
+  gmatch,
+  gsub,
+  len,
+  lower,
+  match,
+  rep,
+  reverse,
+  sub,
+  upper,
   gfind: gmatch,
 });

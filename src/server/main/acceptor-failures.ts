@@ -1,7 +1,7 @@
 /** Exceptions in the acceptor's handlers for commands. Those that change no data answer with an error, and the server goes on. */
 
-import type { AcceptorRequest, Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { exceptionError } from '../../engine/api/errors.ts';
+import type { AcceptorRequest, Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { ServerEndedError } from '../../env/host.ts';
 import { isError } from '../../env/thrown.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';

@@ -2,8 +2,8 @@
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { failed } from '../../config/settings-config.ts';
-import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
 import { answerClaim, claimsOf } from '../persistence/directory-claim.ts';
 import { reloadJournals } from '../persistence/journal-reload.ts';
@@ -53,9 +53,19 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     },
     reload: async (message) => answer(message)(await reload(acceptor, message.loadsAof)),
     // These are answers, which the acceptor awaits with Supervisor.next.
-    ready: ignore, scanned: ignore, replayed: ignore, 'rdb-loaded': ignore, 'records-loaded': ignore,
-    'rings-added': ignore, 'ring-checked': ignore, retired: ignore,
-    listening: ignore, 'listen-failed': ignore, quiet: ignore, 'subscriptions-checked': ignore, stopped: ignore,
+    ready: ignore,
+    scanned: ignore,
+    replayed: ignore,
+    'rdb-loaded': ignore,
+    'records-loaded': ignore,
+    'rings-added': ignore,
+    'ring-checked': ignore,
+    retired: ignore,
+    listening: ignore,
+    'listen-failed': ignore,
+    quiet: ignore,
+    'subscriptions-checked': ignore,
+    stopped: ignore,
   };
   const handlers = Object.assign(own, ...acceptor.featureParts.map(({ messages }) => messages));
   const recoverable = Object.assign({}, ...acceptor.featureParts.map((part) => part.recoverable));
@@ -81,7 +91,13 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   // The final snapshot would have only the keys that are loaded by then.
   if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
   const errorText = await reloadJournals({
-    supervisor, access, memory: memory.journal, snapshots, settings, log, loadsAof,
+    supervisor,
+    access,
+    memory: memory.journal,
+    snapshots,
+    settings,
+    log,
+    loadsAof,
     claims: claimsOf(acceptor.host),
   });
   return errorText === null ? '+OK\r\n' : `-ERR ${errorText}\r\n`;

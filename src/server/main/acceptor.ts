@@ -10,9 +10,9 @@ import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
 import type { Users } from '../../engine/acl/users.ts';
-import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import { setHistoryRules } from '../../engine/api/rules/history-rules.ts';
+import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { threadUsers } from '../../engine/api/session/thread-users.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Log } from '../../engine/stats/log.ts';
@@ -25,8 +25,8 @@ import { randomHex } from '../../env/random.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
-import { readerWorks } from '../net/socket-adoption.ts';
 import { NOTICES, SocketPassage, socketWay } from '../net/passage/socket-passage.ts';
+import { readerWorks } from '../net/socket-adoption.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
@@ -157,7 +157,9 @@ export class Acceptor {
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
     this.samples = new ServerSamples(memory.samples);
     this.containerWatch = new ContainerWatch({
-      shared: this.samples.container, log, readLimit: host.memoryLimit,
+      shared: this.samples.container,
+      log,
+      readLimit: host.memoryLimit,
       measure: () => measureMemory(access),
       returnPages: (bytes) => this.freePages.returnNow(bytes),
       maxmemory: () => settings.number('maxmemory'),
@@ -171,7 +173,13 @@ export class Acceptor {
       sendSocket: (thread, worker, message) => this.sockets.send(thread, worker, message),
     }));
     const snapshots = (this.snapshots = new Snapshots({
-      host, settings, log, access, saves, shared, thread: this.threads + 1,
+      host,
+      settings,
+      log,
+      access,
+      saves,
+      shared,
+      thread: this.threads + 1,
       isMemoryShort: () => this.containerWatch.isNear,
       changes: () => counters.sum('changes'),
       isBehind: () => this.dataKeeper?.isBehind() === true,
@@ -203,7 +211,12 @@ export class Acceptor {
     this.commitLog = new CommitLogKeeper({ host, settings, log, access, memory: journal, snapshots });
     this.directoryWatch = new DirectoryWatch({ host, settings, log, access, memory: journal, snapshots });
     this.shutdown = new Shutdown({
-      host, log, settings, access, journal, supervisor,
+      host,
+      log,
+      settings,
+      access,
+      journal,
+      supervisor,
       hooks: this.featureParts,
       checkDirectory: () => this.directoryWatch.check(),
       removeCommitLog: () => this.commitLog.remove(),
@@ -216,18 +229,28 @@ export class Acceptor {
     });
     const renewal = new JournalRenewal({ host, settings, access, memory: journal, snapshots, log });
     this.journalThreads = new JournalThreads({
-      host, memory, supervisor, settings, log, renewal,
+      host,
+      memory,
+      supervisor,
+      settings,
+      log,
+      renewal,
       threads: this.threads + 1,
     });
     this.freePages = new FreePages(access, settings, host);
     this.latchHolds = new LatchHoldReport(host, this.commands, access, shared, (text) => log.line('warning', text));
     const tls = new TlsStore(memory.tls);
     const refusals = new Refusals({
-      host, settings,
+      host,
+      settings,
       handshakes: new TlsHandshakes({ host, settings, store: tls, log: (text) => log.line('verbose', text) }),
     });
     this.newConnections = new NewConnections({
-      settings, clock: host.clock, access, workers, counters: counters.own(workers),
+      settings,
+      clock: host.clock,
+      access,
+      workers,
+      counters: counters.own(workers),
       serving: () => this.router.serving,
       canMove: () => this.router.canMove,
       movableClients: () => this.clientRecords.count() - counters.sum('fixedConnections'),
@@ -241,7 +264,10 @@ export class Acceptor {
       refuse: (socket, port, reply) => refusals.refuse(socket, port, reply),
     });
     this.router = new ConnectionRouter({
-      settings, owners: access.owners, counters: counters.own(workers), uptimeMs: host.clock.uptimeMs,
+      settings,
+      owners: access.owners,
+      counters: counters.own(workers),
+      uptimeMs: host.clock.uptimeMs,
       coreUse: coreUseMeter(),
       openConnections: () => this.newConnections.open,
       workerLimit: () => this.pool.range.max,
@@ -249,7 +275,8 @@ export class Acceptor {
       send: (worker, message) => supervisor.send(worker, message),
     });
     this.listeners = new TcpListeners({
-      settings, tls,
+      settings,
+      tls,
       accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
       warn: (text) => log.line('warning', text),
     });

@@ -10,10 +10,11 @@ import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { addSettings } from '../../config/settings-table.ts';
 import { addCategories } from '../../engine/acl/categories.ts';
 import { CommandTable } from '../../engine/api/command.ts';
-import { addWrappedRecord } from '../../engine/api/records/dialect-records.ts';
 import { withFeatureCommands } from '../../engine/api/feature-declarations.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import { addHelp } from '../../engine/api/help-reply.ts';
+import { addWrappedRecord } from '../../engine/api/records/dialect-records.ts';
+import { addMissingCommands } from '../../engine/api/spec/unknown-commands.ts';
 import { addModule } from '../../engine/stats/modules.ts';
 import type { Host } from '../../env/host.ts';
 import { addDataTypes } from '../../storage/keyspace/data-type-table.ts';
@@ -26,7 +27,6 @@ import type { WorkerFeature } from '../worker/worker-part.ts';
 import type { Acceptor } from './acceptor.ts';
 import type { RecoverableRequests } from './acceptor-failures.ts';
 import type { ShutdownHooks } from './shutdown.ts';
-import { addMissingCommands } from '../../engine/api/spec/unknown-commands.ts';
 
 export interface Feature extends WorkerFeature {
   /** Called on the main thread before the shared memory exists. It may end the server. */

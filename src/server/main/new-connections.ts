@@ -173,9 +173,7 @@ export class NewConnections {
 
   /** Returns the number of a worker's open connections. The worker counts the ended ones in 32 bits, which wrap. */
   openOf(worker: number): number {
-    return (
-      (this.handed[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0
-    );
+    return (this.handed[worker] - Atomics.load(this.deps.access.process, PROCESS.finished + FIRST_WORKER + worker)) | 0;
   }
 
   /**

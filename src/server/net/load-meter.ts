@@ -85,7 +85,9 @@ export class LoadMeter {
     const { active, idle } = performance.eventLoopUtilization();
     const { user, system } = process.threadCpuUsage();
     return {
-      activeMs: active - waitedMs, idleMs: idle + waitedMs, cpuMs: (user + system) / 1000,
+      activeMs: active - waitedMs,
+      idleMs: idle + waitedMs,
+      cpuMs: (user + system) / 1000,
       commands: counters[COUNTER.commandsProcessed],
       contended: counters[COUNTER.latchCollisions] + counters[COUNTER.forwardedCommands],
     };

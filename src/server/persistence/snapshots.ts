@@ -6,8 +6,8 @@
  */
 
 import { crc32 } from 'node:zlib';
-import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
 import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
+import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
 import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
@@ -18,8 +18,8 @@ import { nextIteration, pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { positionFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
-import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
+import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';

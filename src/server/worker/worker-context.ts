@@ -22,14 +22,14 @@ import { openTopology } from '../../storage/shard/topology.ts';
 import { fallbacksInUse } from '../net/node-internals/fallbacks.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-function healthSource({ features, settings, parts, access, durability, control }: WorkerThread): HealthSource {
+function healthSource({ features, settings, deps, access, durability, control }: WorkerThread): HealthSource {
   return {
     checks: healthChecks(features, settings),
-    stateBits: () => parts.facts.stateBits(),
+    stateBits: () => deps.facts.stateBits(),
     isStopping: () => Atomics.load(access.process, PROCESS.stopping) !== 0,
     isDiskFull: () => durability.control.isDiskFull(),
     isStuck: () => control.stuckError() !== null,
-    stopsWritesAfterFailedSave: () => parts.facts.stopsWritesAfterFailedSave(),
+    stopsWritesAfterFailedSave: () => deps.facts.stopsWritesAfterFailedSave(),
   };
 }
 
@@ -39,7 +39,7 @@ function healthSource({ features, settings, parts, access, durability, control }
  */
 export function workerContext(
   worker: WorkerThread,
-  waiting: Pick<ServerContext, 'watches' | 'pasts' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
+  waiting: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
 ): ServerContext {
   const { start, access, durability } = worker;
   const { wallMs, uptimeMs, monotonicMs } = worker.host.clock;

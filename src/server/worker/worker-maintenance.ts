@@ -29,13 +29,13 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
   const ownerOf = access.owners.ofShard;
   const shards = new ShardMaintenance({
     ctx: executor.ctx,
-      time: executor.time,
-      latches,
-      headers,
-      process,
-      args,
-      reply,
-      uptimeMs: host.clock.uptimeMs,
+    time: executor.time,
+    latches,
+    headers,
+    process,
+    args,
+    reply,
+    uptimeMs: host.clock.uptimeMs,
     owns: (shard) => ownerOf[shard] === start.worker,
     isAbandoned: (shard) => heartbeats.ageMs(FIRST_WORKER + ownerOf[shard], host.clock.monotonicMs()) > STUCK_MS,
     trimLogs(shard) {
@@ -80,7 +80,10 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
 /** Returns the task that defragments the worker's own shards. */
 export function defragTask({ host, access, start, settings, counters, executor, latency }: WorkerThread): PeriodicTask {
   const defrag = new ActiveDefrag({
-    access, settings, counters, uptimeMs: host.clock.uptimeMs,
+    access,
+    settings,
+    counters,
+    uptimeMs: host.clock.uptimeMs,
     owns: (shard) => access.owners.ofShard[shard] === start.worker,
     isLoading: (shard) => executor.ctx.placement?.isLoading(shard) === true,
   });

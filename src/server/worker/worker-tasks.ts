@@ -76,7 +76,11 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
         if (worker.start.worker >= worker.access.owners.inService) clients.moveAll(ANY_WORKER);
       },
     },
-    { name: 'close snapshots of connections that have ended', everyMs: 100, run: () => worker.server.readViews.sweep() },
+    {
+      name: 'close snapshots of connections that have ended',
+      everyMs: 100,
+      run: () => worker.server.readViews.sweep(),
+    },
     {
       name: 'free the blocks that the replication stream no longer needs',
       everyMs: 1000,

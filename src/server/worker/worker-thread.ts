@@ -4,14 +4,14 @@ import { forgetLongViews } from '../../../native-free-shm/bytes.ts';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
-import { clientLine } from '../../engine/api/session/client-line.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
+import { clientLine } from '../../engine/api/session/client-line.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { threadUsers } from '../../engine/api/session/thread-users.ts';
 import { createWorker, type Engine, type WorkerDeps } from '../../engine/dispatch/create-worker.ts';
-import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
 import { unsavedError } from '../../engine/dispatch/gate.ts';
+import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
 import { PushHub } from '../../engine/pubsub/push-hub.ts';
 import { CompiledEngine } from '../../engine/scripting/compiled-engine.ts';
 import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
@@ -158,19 +158,30 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     );
     this.pushes = this.makePushHub();
     this.deps = {
-      commands, shared, access, journals: durability.journals, counters: this.counters,
+      commands,
+      shared,
+      access,
+      journals: durability.journals,
+      counters: this.counters,
       users,
-        clients: this.clientRecords,
-        interests: access.interestTables(shared, this.clientRecords.watchWords),
+      clients: this.clientRecords,
+      interests: access.interestTables(shared, this.clientRecords.watchWords),
       replication: this.replication,
-      pushes: this.pushes, scripting: this.scripting, cleanup: this.cleanup, rings: this.rings,
+      pushes: this.pushes,
+      scripting: this.scripting,
+      cleanup: this.cleanup,
+      rings: this.rings,
       facts: {
         stateBits: () => access.stateBits() | durability.stateBits() | this.slowScripts.bits,
         diskErrorText: () => durability.control.diskErrorText(),
         stopsWritesAfterFailedSave: () => settings.flag('stop-writes-on-bgsave-error') && settings.text('save') !== '',
       },
-      args: this.args, reply: this.reply, random32: quickRandom32,
-      nowMs: wallMs, uptimeMs, monotonicMs,
+      args: this.args,
+      reply: this.reply,
+      random32: quickRandom32,
+      nowMs: wallMs,
+      uptimeMs,
+      monotonicMs,
       scheduleBlocked: timerAt(host, () => {
         this.readClock();
         this.blocked.expire();
@@ -197,7 +208,11 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.localExpiries = localExpiries;
     this.maintenance = shardMaintenance(this);
     this.outbox = new Outbox({
-      reply: this.reply, batch: executor.batch, ctx: executor.ctx, journals: durability.journals, durability,
+      reply: this.reply,
+      batch: executor.batch,
+      ctx: executor.ctx,
+      journals: durability.journals,
+      durability,
       unsaved: () => this.unsaved(),
       transport,
       pacing: new SyncPacing({
@@ -218,7 +233,9 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     });
     this.loadMeter = new LoadMeter(this.counters, transport);
     this.handshakes = new TlsHandshakes({
-      host, settings, store: new TlsStore(start.tls),
+      host,
+      settings,
+      store: new TlsStore(start.tls),
       log: (text) => control.logAt('warning', text),
     });
     this.clients = new WorkerClients({
@@ -231,7 +248,13 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       featureParts: this.featureParts,
     });
     this.slowScripts = new SlowScriptPoller({
-      host, store, scripts: dispatcher.scripts, clients: this.clients, outbox: this.outbox, takeMessage, thread,
+      host,
+      store,
+      scripts: dispatcher.scripts,
+      clients: this.clients,
+      outbox: this.outbox,
+      takeMessage,
+      thread,
       transport,
       log: (text) => control.logAt('warning', text),
       onMessage: (message) => this.onMessage(message),

@@ -19,7 +19,12 @@
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
  */
 
-import { type ChainWords, createChainPool, initChain, resetChain } from '../../../native-free-shm/memory/block-chain.ts';
+import {
+  type ChainWords,
+  createChainPool,
+  initChain,
+  resetChain,
+} from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { createChangeTables } from './change-table.ts';
 

@@ -4,15 +4,15 @@
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { RdbReader } from '../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
 import type { ValueKind } from '../types/value-kind.ts';
-import type { Dialect } from './rdb/dialects.ts';
 import type { Keyspace } from './keyspace.ts';
+import type { Dialect } from './rdb/dialects.ts';
 
 export interface DataType {
   /** The number in the entry of a key, from 1 to 15. */

@@ -6,9 +6,10 @@
  * Registers are valid until the next allocation or release.
  */
 
-import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import {
   CLOCK_MASK,
   canEmbed,
@@ -38,7 +39,6 @@ import {
 } from './entry.ts';
 import { sizeClass } from './key-sizes.ts';
 import { type KeyUsage, USAGE } from './key-usage.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;
@@ -292,7 +292,9 @@ export class EntryBlocks {
 
   /** Returns the encoding number of a structure, 0 … 7. */
   encodingOf(h: number): number {
-    return (this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK;
+    return (
+      (this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK
+    );
   }
 
   /** Returns the class in which an entry of any type is counted (key-sizes.ts). */

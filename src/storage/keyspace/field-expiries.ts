@@ -10,6 +10,7 @@
  *              its fields, and word 3 of its root is the entry of its key.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { HASH_ENCODING, type Hashes } from '../types/hashes/hash-value.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import {
@@ -22,7 +23,6 @@ import {
   WORD_META,
   WORD_VALUE,
 } from './entry.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const ROOT_HEAP = 1;
 const ROOT_POSITION = 2;

@@ -12,13 +12,14 @@
  * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was taken after its last change.
  * Invariant 2: whatever would break invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must then read all keys again.
  */
-import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
+
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
-import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
+import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
+import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { compareBytes } from '../types/sorted-sets/score-range.ts';
 import { MAX_RULES } from './key-accounts.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const TYPES = 0;
 const PREFIXES = 1;
@@ -201,7 +202,12 @@ export class KeyIndex {
     const i32 = arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;
     const start = (at << 2) + KEY_AT;
-    return { hash: i32[at + ENTRY.hash], buf: arena.buf[entry >>> SEGMENT_SHIFT], start, end: start + i32[at + ENTRY.keyBytes] };
+    return {
+      hash: i32[at + ENTRY.hash],
+      buf: arena.buf[entry >>> SEGMENT_SHIFT],
+      start,
+      end: start + i32[at + ENTRY.keyBytes],
+    };
   }
 
   /**

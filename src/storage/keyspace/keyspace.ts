@@ -21,6 +21,7 @@
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
@@ -51,8 +52,6 @@ import { createKeySizes, KeySizes, SIZE_CLASSES, SIZED_TYPES, sizeClass } from '
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
 import { DROPPED_WORDS, Values } from './values.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
-
 
 /** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {

@@ -6,6 +6,8 @@
  * Reads shared memory without its latch. Nothing it reads is used: a handle that another thread is changing leads at worst to a
  * wrong address.
  */
+
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import {
   headerBytesOf,
   keyBytesOf,
@@ -17,7 +19,6 @@ import {
   WORD_VALUE,
 } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const NOT_STRING = TYPE_MASK << TYPE_SHIFT;
 /** The number of words in a cache line. */

@@ -11,11 +11,11 @@
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const NEXT_DROPPED = SLOTS;
 const FREED_SLOTS = SLOTS + 1;
@@ -190,7 +190,11 @@ export class SlotIndex {
     const meta = this.word(h, WORD_META);
     const w = (h & OFFSET_MASK) << 2;
     const start = (w << 2) + headerBytesOf(meta);
-    return slotOf(this.arena.buf[h >>> SEGMENT_SHIFT], start, start + keyBytesOf(this.arena.i32[h >>> SEGMENT_SHIFT], w, meta));
+    return slotOf(
+      this.arena.buf[h >>> SEGMENT_SHIFT],
+      start,
+      start + keyBytesOf(this.arena.i32[h >>> SEGMENT_SHIFT], w, meta),
+    );
   }
 
   private word(block: number, at: number): number {

@@ -2,18 +2,19 @@
  * Copies an old version of a value into a private keyspace, in steps: `read` takes a piece under the shard's latch, `build` adds it to the
  * copy and needs no latch. Other copies may use the keyspace between two steps.
  */
+
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';
 import { dataTypeOf } from './data-type-table.ts';
-import { EXACT_DIALECT } from './rdb/dialects.ts';
 import { TYPE_STRING } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
+import { EXACT_DIALECT } from './rdb/dialects.ts';
 import { RdbValueReader, READ } from './rdb/rdb-value-reader.ts';
 import { RdbValueWriter } from './rdb/rdb-value-writer.ts';
 import { ViewedEntry } from './viewed-entry.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const ELEMENTS_PER_STEP = 64;
 const BYTES_PER_STEP = 32 * 1024;

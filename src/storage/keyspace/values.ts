@@ -7,6 +7,7 @@
  * Invariant 1: the chain is read and changed under the shard's latch.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Hashes } from '../types/hashes/hash-value.ts';
 import type { Lists } from '../types/lists/list-value.ts';
@@ -18,7 +19,6 @@ import type { ValueKind } from '../types/value-kind.ts';
 import { DATA_TYPES } from './data-type-table.ts';
 import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM } from './entry.ts';
 import { NO_KEY } from './key-accounts.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** Values with more blocks are freed in steps, smaller ones at once. */
 const MAX_BLOCKS_AT_ONCE = 64;

@@ -18,11 +18,11 @@
  *              only by its client's own thread. A thread with the latches of all keys that a client watches sees every mark.
  */
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { InterestMemory } from './interest-memory.ts';
 import { INTEREST, SHARD } from './shared-memory.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 const KEY_BYTES_MASK = 0xffffff;
 const ENTRY_BYTES = 32;

@@ -1,16 +1,16 @@
 /** One thread's access to all shards: headers, latches, keyspaces, doorbells and heartbeats in the shared memory. */
 
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { Heartbeats } from '../../../native-free-shm/sync/heartbeats.ts';
 import { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
-import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import { ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
-import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { KeyIndex } from '../keyspace/key-index.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';

@@ -7,9 +7,9 @@
  * The journal's change table cannot serve here: its positions stand still without a journal, and repeat after a crash.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/snapshots/block-versions.ts';
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
-import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The number of counters, a power of two. Keys that share a counter share their version. */
 const COUNTERS = 64 * 1024;

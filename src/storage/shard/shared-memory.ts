@@ -15,13 +15,16 @@
  */
 
 import { type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
-import { type CopyOnWriteMemory, createCopyOnWriteMemory } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { createPoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
+import {
+  type CopyOnWriteMemory,
+  createCopyOnWriteMemory,
+} from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../../native-free-shm/sync/heartbeats.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/sync/latch-priority.ts';
-import { createPoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
-import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';

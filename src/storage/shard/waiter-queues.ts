@@ -18,6 +18,7 @@
  *              waiters that also stop waiting when the key is removed (kind `group`).
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { Args } from '../../resp/args.ts';
 import {
   DB,
@@ -28,7 +29,6 @@ import {
   LAST_WAITER,
 } from './interest-table.ts';
 import { INTEREST, SHARD } from './shared-memory.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** The type of value that the client waits for. `group` is a stream; the client gets an error if the key is removed or has another type. */
 export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;

@@ -43,7 +43,10 @@ function parseLine(line: string): NodeLine {
     slots.filter((word) => word.includes(arrow)).map((word) => Number.parseInt(word.slice(1), 10));
   const bounds = slots.filter((word) => /^\d/.test(word)).map((word) => word.split('-').map(Number));
   return {
-    id, ...parsed, flags: flags.split(','), master: master === '-' ? null : master,
+    id,
+    ...parsed,
+    flags: flags.split(','),
+    master: master === '-' ? null : master,
     busPort: Number(/@(\d+)/.exec(address)?.[1]),
     ranges: bounds.map(([first, last = first]) => [first, last]),
     migrating: open('->-'),

@@ -33,7 +33,11 @@ export class LineEditor implements LineSource {
     this.behaviour = behaviour;
     const { stdin: input, stdout: output } = process;
     const editor = (this.editor = readline.createInterface({
-      input, output, terminal: true, historySize: 1000, removeHistoryDuplicates: true,
+      input,
+      output,
+      terminal: true,
+      historySize: 1000,
+      removeHistoryDuplicates: true,
       history: [...behaviour.history].reverse(),
       completer: (line: string) => [behaviour.help().completions(line), line],
     }));

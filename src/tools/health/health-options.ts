@@ -34,8 +34,16 @@ const OPTIONS = {
   port: { type: 'string', short: 'p', default: '6379' },
   socket: { type: 'string', short: 's', default: '' },
   timeout: { type: 'string', default: '3' },
-  live: FLAG, help: FLAG, user: TEXT, 'password-file': TEXT,
-  tls: FLAG, insecure: FLAG, cacert: TEXT, cert: TEXT, key: TEXT, sni: TEXT,
+  live: FLAG,
+  help: FLAG,
+  user: TEXT,
+  'password-file': TEXT,
+  tls: FLAG,
+  insecure: FLAG,
+  cacert: TEXT,
+  cert: TEXT,
+  key: TEXT,
+  sni: TEXT,
 } as const;
 
 const MAX_TIMEOUT_SECONDS = 3600;

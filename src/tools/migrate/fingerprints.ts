@@ -1,6 +1,6 @@
 /** Computes the digests by which `skein migrate` compares values whose bytes differ. */
 import { ToolPool } from '../check/tool-pool.ts';
-import { PayloadInspector, PayloadError } from './payload-inspector.ts';
+import { PayloadError, PayloadInspector } from './payload-inspector.ts';
 
 /** A task gets payloads of at least this size together, so that its message costs little beside its work. */
 const TASK_BYTES = 16 << 10;

@@ -63,9 +63,21 @@ export interface MigrateOptions {
 const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean' } as const;
 const OPTIONS = {
-  from: TEXT, to: TEXT, method: TEXT, 'source-address': TEXT, cacert: TEXT, cert: TEXT, key: TEXT,
-  check: FLAG, 'hand-over': FLAG, 'no-pause': FLAG, replace: FLAG, insecure: FLAG,
-  'skip-unknown-types': FLAG, 'accept-losses': FLAG, 'accept-missing': { ...TEXT, multiple: true } as const,
+  from: TEXT,
+  to: TEXT,
+  method: TEXT,
+  'source-address': TEXT,
+  cacert: TEXT,
+  cert: TEXT,
+  key: TEXT,
+  check: FLAG,
+  'hand-over': FLAG,
+  'no-pause': FLAG,
+  replace: FLAG,
+  insecure: FLAG,
+  'skip-unknown-types': FLAG,
+  'accept-losses': FLAG,
+  'accept-missing': { ...TEXT, multiple: true } as const,
 };
 const LOCAL = { host: '127.0.0.1', port: 6379 };
 

@@ -3,9 +3,9 @@
  * compression and the order of elements differ.
  */
 import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
-import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { NO_EXPIRY, TYPE_HASH, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { isForeignRdbType, skipForeignValue } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { isLossyIn, isPayload, PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import { isValkeyVersion, RDB_TYPE, rdbTypeOf } from '../../storage/keyspace/rdb/rdb-types.ts';

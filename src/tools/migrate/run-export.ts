@@ -38,8 +38,16 @@ Start Redis or Valkey in a new directory that has the file: as dump.rdb for appe
 const TEXT = { type: 'string' } as const;
 const FLAG = { type: 'boolean' } as const;
 const OPTIONS = {
-  rdb: TEXT, for: TEXT, dir: TEXT, appendonly: TEXT, databases: TEXT, appenddirname: TEXT, dbfilename: TEXT,
-  'accept-losses': FLAG, replace: FLAG, 'accept-missing': { ...TEXT, multiple: true } as const,
+  rdb: TEXT,
+  for: TEXT,
+  dir: TEXT,
+  appendonly: TEXT,
+  databases: TEXT,
+  appenddirname: TEXT,
+  dbfilename: TEXT,
+  'accept-losses': FLAG,
+  replace: FLAG,
+  'accept-missing': { ...TEXT, multiple: true } as const,
 };
 
 interface ExportOptions extends DataSettings {
@@ -107,7 +115,11 @@ function parse(args: readonly string[]): ExportOptions {
   if (appendonly !== undefined && !/^(yes|no)$/.test(appendonly)) throw new UsageError('--appendonly takes yes or no.');
   if (databases !== undefined && !/^[1-9]\d{0,8}$/.test(databases)) throw new UsageError('--databases takes a number.');
   return {
-    file: resolve(rdb), dialect: DIALECTS[values.for], dir, appenddirname, dbfilename,
+    file: resolve(rdb),
+    dialect: DIALECTS[values.for],
+    dir,
+    appenddirname,
+    dbfilename,
     appendonly: appendonly === undefined ? null : appendonly === 'yes',
     databases: databases === undefined ? null : Number(databases),
     acceptsLosses: values['accept-losses'] === true,

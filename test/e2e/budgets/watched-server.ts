@@ -41,8 +41,11 @@ export class WatchedServer {
   static async start(plants: readonly Plant[] = []): Promise<WatchedServer> {
     const { command, nodeOptions, env } = planted(plants);
     const process = await ServerProcess.start({
-      command, env, nodeOptions: [...nodeOptions, '--max-old-space-size=256'],
-      options: LIMITS, skeinOptions: { workers: 1, shards: 2 },
+      command,
+      env,
+      nodeOptions: [...nodeOptions, '--max-old-space-size=256'],
+      options: LIMITS,
+      skeinOptions: { workers: 1, shards: 2 },
     });
     const server = new WatchedServer(process, await process.connect());
     await server.mustAll(filling());

@@ -190,8 +190,16 @@ describeSkein('while syncs are held back', () => {
         text: 'if (hasChanged) changes.addAll(ctx.held[i]);',
         replacement: '',
       },
-      { file: 'src/engine/dispatch/replies/shown-keys.ts', text: 'this.batch.mark(ctx.held[i], HEAD);', replacement: '' },
-      { file: 'src/engine/dispatch/atomic/transactions.ts', text: 'if (broken) for (', replacement: 'if (false) for (' },
+      {
+        file: 'src/engine/dispatch/replies/shown-keys.ts',
+        text: 'this.batch.mark(ctx.held[i], HEAD);',
+        replacement: '',
+      },
+      {
+        file: 'src/engine/dispatch/atomic/transactions.ts',
+        text: 'if (broken) for (',
+        replacement: 'if (false) for (',
+      },
       {
         file: 'src/engine/dispatch/waiting/blocked-clients.ts',
         text: '{ shard } of blocked.requests)',

@@ -93,8 +93,11 @@ describeSkein(`hand-overs to blocked clients (seed ${SEED})`, () => {
 
   test.each([1, 2])('power loss under always: %s workers', async (workers) => {
     await crashAgainAndAgain({
-      appendfsync: 'always', workers, power: true,
-      rounds: ROUNDS, max: MAX_SYNCED_HAND_OVERS,
+      appendfsync: 'always',
+      workers,
+      power: true,
+      rounds: ROUNDS,
+      max: MAX_SYNCED_HAND_OVERS,
     });
   });
 

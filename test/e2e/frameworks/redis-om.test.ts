@@ -18,13 +18,25 @@ const FIELDS: SchemaDefinition = {
 };
 const ALBUMS: Record<string, Entity> = {
   a: {
-    artist: 'Mushroom Head', code: 'Ab', title: 'The Righteous and the Butterfly', year: 2014, note: 'signed',
-    genres: ['metal', 'hip-hop'], isLive: false, sold: new Date('2020-01-01T10:00:00.500Z'),
+    artist: 'Mushroom Head',
+    code: 'Ab',
+    title: 'The Righteous and the Butterfly',
+    year: 2014,
+    note: 'signed',
+    genres: ['metal', 'hip-hop'],
+    isLive: false,
+    sold: new Date('2020-01-01T10:00:00.500Z'),
     studio: { longitude: -81.69, latitude: 41.5 },
   },
   b: {
-    artist: 'AC/DC', code: 'ab', title: 'Butterflies running wild', year: 1992, genres: ['rock', 'metal'],
-    isLive: true, sold: new Date('2022-06-01'), studio: { longitude: 151.2, latitude: -33.87 },
+    artist: 'AC/DC',
+    code: 'ab',
+    title: 'Butterflies running wild',
+    year: 1992,
+    genres: ['rock', 'metal'],
+    isLive: true,
+    sold: new Date('2022-06-01'),
+    studio: { longitude: 151.2, latitude: -33.87 },
   },
   c: { artist: 'Björk', title: 'Wild running water', year: 2001, genres: ['pop'], isLive: false },
 };

@@ -169,7 +169,9 @@ test('/readyz returns 503 until the data is loaded', async () => {
   const port = await freePort();
   processes.add(
     await ServerProcess.spawn({
-      ...start, directory: first.directory, port: first.port,
+      ...start,
+      directory: first.directory,
+      port: first.port,
       options: { ...options, 'key-load-delay': 10_000 },
       skeinOptions: { ...start.skeinOptions, 'http-port': port },
     }),

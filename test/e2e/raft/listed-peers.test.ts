@@ -19,8 +19,13 @@ test('peers found one group, replace a wiped first member, and announce the addr
   const { nodes } = group;
   const start = async (i: number, host = '127.0.0.2') => {
     const skeinOptions = {
-      ...CALM, 'raft-election-timeout': 600, 'raft-regions': 2, 'raft-wait': 30_000, bind: ['127.0.0.1', host],
-      'raft-peers': ports.map((port) => `${host}:${port}`).join(), 'raft-port': raftPorts[i],
+      ...CALM,
+      'raft-election-timeout': 600,
+      'raft-regions': 2,
+      'raft-wait': 30_000,
+      bind: ['127.0.0.1', host],
+      'raft-peers': ports.map((port) => `${host}:${port}`).join(),
+      'raft-port': raftPorts[i],
       ...(host === '127.0.0.1' && { bind: host }),
       'http-port': i === 0 ? httpPort : 0,
     };
@@ -76,8 +81,13 @@ test('a member that returns outside the list leads only at an address that the o
   const start = async (i: number, host: string, options: Options = {}, port = ports[i]) => {
     await nodes[i]?.kill();
     const skeinOptions = {
-      ...CALM, 'raft-election-timeout': 600, 'raft-wait': 30_000, bind: ['127.0.0.1', host],
-      'raft-peers': peers, 'raft-port': raftPorts[i], ...options,
+      ...CALM,
+      'raft-election-timeout': 600,
+      'raft-wait': 30_000,
+      bind: ['127.0.0.1', host],
+      'raft-peers': peers,
+      'raft-port': raftPorts[i],
+      ...options,
     };
     const place = { port, ...(nodes[i] && { directory: nodes[i].directory }) };
     nodes[i] = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions, ...place }));

@@ -17,8 +17,14 @@ afterEach(() => servers.removeAll());
 test('a waiting peer answers probes over HTTPS, TLS and its Unix socket', async () => {
   const [tls, httpPort] = [await tlsOptions(), await freePort()];
   const skeinOptions = {
-    ...tls, 'tls-cluster': 'yes', 'tls-auth-clients': 'no', 'http-port': httpPort, 'http-tls': 'yes',
-    unixsocket: 'socket', 'raft-port': await freePort(), 'raft-peers': '127.0.0.1,127.0.0.1:1',
+    ...tls,
+    'tls-cluster': 'yes',
+    'tls-auth-clients': 'no',
+    'http-port': httpPort,
+    'http-tls': 'yes',
+    unixsocket: 'socket',
+    'raft-port': await freePort(),
+    'raft-peers': '127.0.0.1,127.0.0.1:1',
   };
   const node = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions }));
   await waitUntil('the wait', () => node.log().includes('a new group needs all peers (127.0.0.1:1:'));

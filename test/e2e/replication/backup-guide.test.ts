@@ -56,8 +56,10 @@ afterEach(async () => {
 
 function environment(variables: Variables): Record<string, string> {
   return {
-    PATH: `${directory}:${process.env['PATH']}`, BACKUP: join(directory, 'backup.rdb'),
-    HOST: '127.0.0.1', FAR_HOST: '127.0.0.1',
+    PATH: `${directory}:${process.env['PATH']}`,
+    BACKUP: join(directory, 'backup.rdb'),
+    HOST: '127.0.0.1',
+    FAR_HOST: '127.0.0.1',
     ...Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, String(value)])),
   };
 }

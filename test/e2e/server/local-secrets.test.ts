@@ -32,11 +32,14 @@ let client: RespClient;
 beforeAll(async () => {
   writeFileSync(join(directory, 'users.acl'), 'user default on >hunter1 ~* &* +@all\n');
   const options = {
-    requirepass: 'hunter1', MASTERAUTH: 'hunter2', 'tls-key-file-pass': 'hunter3', aclfile: 'users.acl',
+    requirepass: 'hunter1',
+    MASTERAUTH: 'hunter2',
+    'tls-key-file-pass': 'hunter3',
+    aclfile: 'users.acl',
     unixsocket: join(directory, 'socket'),
-      unixsocketperm: 600,
-      'cluster-enabled': 'yes',
-      'cluster-port': await freePort(),
+    unixsocketperm: 600,
+    'cluster-enabled': 'yes',
+    'cluster-port': await freePort(),
   };
   const skeinOptions = { workers: 1, shards: 1 };
   server = await servers.start({ command, directory, config: '', options, skeinOptions, startsOver: true });

@@ -36,9 +36,13 @@ function readmeCommands(isClone: boolean): string[] {
 export async function runReadmeCommands(cwd: string, scratch: string, isClone: boolean): Promise<string> {
   mkdirSync(scratch, { recursive: true });
   const env = {
-    PATH: `${dirname(process.execPath)}:${process.env['PATH']}`, HOME: scratch, TMPDIR: scratch,
+    PATH: `${dirname(process.execPath)}:${process.env['PATH']}`,
+    HOME: scratch,
+    TMPDIR: scratch,
     // npm must never fetch the other package that is called skein.
-    npm_config_offline: 'true', npm_config_update_notifier: 'false', SKEIN_HUGE_PAGES: 'no',
+    npm_config_offline: 'true',
+    npm_config_update_notifier: 'false',
+    SKEIN_HUGE_PAGES: 'no',
   };
   const shell = spawn('unshare', [...ISOLATED, 'sh', '-e'], { cwd, env });
   const closed = once(shell, 'close');

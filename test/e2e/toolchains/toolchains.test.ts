@@ -85,7 +85,10 @@ describe('a bundle', () => {
 
   test('of webpack works', async () => {
     const compiler = webpack({
-      mode: 'production', target: 'node', context: home, entry: './main.mjs',
+      mode: 'production',
+      target: 'node',
+      context: home,
+      entry: './main.mjs',
       output: { path: bundles, filename: 'webpack.cjs' },
       // The test of esbuild covers minifying, which takes webpack much longer than everything else here.
       optimization: { minimize: false },

@@ -179,7 +179,12 @@ describe('CLIENT SNAPSHOT ON', () => {
     commit();
     const bytes = readViews.keptBytes;
     for (let i = 0; i < 500; i++) commit();
-    expect([readViews.count, readViews.keptBytes, a.line('GET k'), b.line('GET k')]).toEqual([1, bytes, '1000', '1501']);
+    expect([readViews.count, readViews.keptBytes, a.line('GET k'), b.line('GET k')]).toEqual([
+      1,
+      bytes,
+      '1000',
+      '1501',
+    ]);
   });
 
   const ELEMENTS = Number(process.env['PAST_ELEMENTS'] ?? 20_000);

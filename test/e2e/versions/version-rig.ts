@@ -71,12 +71,17 @@ export class VersionRig extends WorkerRig {
     for (const { server, executor, access, reply } of this.workers) {
       const { ctx } = executor;
       const maintenance = new ShardMaintenance({
-        ...access, ctx, time: executor.time, args: ctx.args, reply, uptimeMs: this.uptimeMs,
+        ...access,
+        ctx,
+        time: executor.time,
+        args: ctx.args,
+        reply,
+        uptimeMs: this.uptimeMs,
         owns: () => true,
         isAbandoned: () => false,
       });
       while (maintenance.tick(this.nowMs));
-      server.pasts.sweep();
+      server.readViews.sweep();
       while (!server.cleanup.isDone) server.cleanup.work();
     }
   }

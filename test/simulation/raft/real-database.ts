@@ -53,7 +53,10 @@ class RealDatabase implements Database {
     this.reader.authenticated = true;
     rig.settings.change(() => new Map([['enable-debug-command', 1]]));
     this.outbox = new Outbox({
-      reply: worker.reply, batch, ctx, journals,
+      reply: worker.reply,
+      batch,
+      ctx,
+      journals,
       durability: {
         diskBroken: () => false,
         syncFailed: () => false,

@@ -1,7 +1,8 @@
 /** Makes an existing key look like one of another type, for the type checks of commands. */
+
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { TYPE_LIST, TYPE_SHIFT, WORD_META } from '../../../src/storage/keyspace/entry.ts';
 import type { InProcess } from './in-process.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 
 /** Marks the string `key` (database 0) as a list. Its value must not be accessed afterwards. */
 export function makeForeign(server: InProcess, key: string): void {

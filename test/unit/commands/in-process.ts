@@ -5,8 +5,8 @@
 
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
-import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
+import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { readSizeLimits } from '../../../src/commands/server/size-limits-setting.ts';
 import { loadSettings } from '../../../src/config/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../../src/config/settings-store.ts';
@@ -19,13 +19,13 @@ import type { ServerControl } from '../../../src/engine/api/session/server-contr
 import { type ServerContext, Session } from '../../../src/engine/api/session/session.ts';
 import { SizeLogs } from '../../../src/engine/api/session/size-logs.ts';
 import { threadUsers } from '../../../src/engine/api/session/thread-users.ts';
-import type { BlockedClients } from '../../../src/engine/dispatch/waiting/blocked-clients.ts';
+import type { Watches } from '../../../src/engine/dispatch/atomic/watches.ts';
 import type { CommandTiming } from '../../../src/engine/dispatch/command-timing.ts';
 import { createWorker, type WorkerDeps } from '../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../src/engine/dispatch/dispatcher.ts';
-import type { Evictor } from '../../../src/engine/dispatch/memory/evictor.ts';
 import type { Executor } from '../../../src/engine/dispatch/executor.ts';
-import type { Watches } from '../../../src/engine/dispatch/atomic/watches.ts';
+import type { Evictor } from '../../../src/engine/dispatch/memory/evictor.ts';
+import type { BlockedClients } from '../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import { createPubsubMemory } from '../../../src/engine/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../src/engine/pubsub/push-hub.ts';
 import { CompiledEngine } from '../../../src/engine/scripting/compiled-engine.ts';
@@ -372,16 +372,20 @@ export class InProcess {
     });
     const worker = createWorker({
       commands: COMMANDS,
-        shared,
-        access,
-        interests,
-        journals,
-        counters: counters.own(0),
-        clients,
-        users,
-        pushes,
-        scripting,
-      cleanup, args: this.args, reply: this.reply, random32: random, makeContext,
+      shared,
+      access,
+      interests,
+      journals,
+      counters: counters.own(0),
+      clients,
+      users,
+      pushes,
+      scripting,
+      cleanup,
+      args: this.args,
+      reply: this.reply,
+      random32: random,
+      makeContext,
       rings: { worker: 0, to: [null], from: [null], wakeSelf() {} },
       facts: {
         stateBits: () => access.stateBits(),

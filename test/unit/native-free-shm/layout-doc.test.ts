@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { layoutDocument } from '../../../native-free-shm/layout-doc.ts';
 import {
   BINS,
   CONTROL_F64_BYTE,
@@ -11,8 +12,12 @@ import {
   RUN_PAGES_SHIFT,
   SLAB_PAGE_SHIFT,
 } from '../../../native-free-shm/memory/arena-layout.ts';
-import { layoutDocument } from '../../../native-free-shm/layout-doc.ts';
-import { CLASS_COUNT, CLASS_GRANULES, CLASS_OF, MAX_SMALL_BYTES } from '../../../native-free-shm/memory/size-classes.ts';
+import {
+  CLASS_COUNT,
+  CLASS_GRANULES,
+  CLASS_OF,
+  MAX_SMALL_BYTES,
+} from '../../../native-free-shm/memory/size-classes.ts';
 
 const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8');
 

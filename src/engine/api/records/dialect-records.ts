@@ -6,8 +6,8 @@
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
-import { type Dialect, NEWER_RECORDS } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { type Dialect, NEWER_RECORDS } from '../../../storage/keyspace/rdb/dialects.ts';
 import { isLossyIn, payloadOf } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import { RDB_TYPE } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { StreamId } from '../../../storage/types/streams/stream-id.ts';

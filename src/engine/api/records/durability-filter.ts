@@ -8,11 +8,11 @@
 
 import { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { keyPositions } from '../spec/command-keys.ts';
+import type { Operation } from './operation.ts';
 import type { RecordWriter } from './record-sink.ts';
 import { type RecordStart, recordValue } from './value-record.ts';
-import type { CommandInfo, CommandDirectory } from '../spec/command-info.ts';
-import type { Operation } from './operation.ts';
 
 const FIRST_BYTES = 4096;
 /** The record of a value has at most this many bytes besides key and value. */

@@ -5,11 +5,11 @@
  */
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { DurabilityFilter } from './durability-filter.ts';
+import type { Operation } from './operation.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { FanOut } from './records.ts';
-import type { CommandInfo, CommandDirectory } from '../spec/command-info.ts';
-import type { Operation } from './operation.ts';
 
 /** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */
 export class JournalSink extends RecordSink {

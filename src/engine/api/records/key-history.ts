@@ -11,19 +11,19 @@
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Args } from '../../../resp/args.ts';
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
-import { EXACT_DIALECT } from '../../../storage/keyspace/rdb/dialects.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY, TYPE_STREAM, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { historyKey } from '../../../storage/keyspace/own-keys.ts';
+import { EXACT_DIALECT } from '../../../storage/keyspace/rdb/dialects.ts';
 import { RDB_VERSION } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { RdbValueWriter } from '../../../storage/keyspace/rdb/rdb-value-writer.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
 import { StreamId } from '../../../storage/types/streams/stream-id.ts';
 import { STREAM_LAST_ID, TRIM } from '../../../storage/types/streams/stream-value.ts';
-import type { RecordingOperation } from './records.ts';
 import type { Operation } from './operation.ts';
+import type { RecordingOperation } from './records.ts';
 
 /** Each change copies the whole value under the latch. Larger values are not kept. */
 const MAX_BYTES = 1 << 20;
@@ -153,13 +153,7 @@ function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: numb
 }
 
 /** Returns what a key was at the end of millisecond `atMs`, or null if it has not changed since. */
-export function valueInHistory(
-  ctx: Operation,
-  ks: Keyspace,
-  db: number,
-  key: Buffer,
-  atMs: number,
-): OldValue | null {
+export function valueInHistory(ctx: Operation, ks: Keyspace, db: number, key: Buffer, atMs: number): OldValue | null {
   const name = historyKey(key, 0, key.length);
   if (name.length > MAX_KEY_BYTES) return NOT_KEPT;
   const h = ks.find(db, ks.hasher.hash(name, 0, name.length), name, 0, name.length);

@@ -1,10 +1,11 @@
 /** Sends each record to all sinks that want it (record-sink.ts). Without sinks nothing is written. */
+
+import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
-import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
-import type { StreamSink } from './stream-sink.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Operation } from './operation.ts';
-import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
+import { NO_WRITER, type RecordSink, type RecordWriter } from './record-sink.ts';
+import type { StreamSink } from './stream-sink.ts';
 
 /** Writes the same record to several writers. */
 export class FanOut implements RecordWriter {

@@ -4,11 +4,11 @@ import type { Args } from '../../../resp/args.ts';
 import { isLasting } from '../../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
 import { isStockPayload, mayBeForeign, putInDialect } from './dialect-records.ts';
+import type { Operation } from './operation.ts';
 import { RecordSink, type RecordWriter, writeCommand } from './record-sink.ts';
 import { StagedRecords } from './staged-records.ts';
-import type { CommandInfo } from '../spec/command-info.ts';
-import type { Operation } from './operation.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');

@@ -5,9 +5,9 @@
 import { NO_EXPIRY, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { payloadOf } from '../../../storage/keyspace/rdb/rdb-payload.ts';
+import type { Operation } from './operation.ts';
 import type { RecordWriter } from './record-sink.ts';
 import { NO_WRITER } from './record-sink.ts';
-import type { Operation } from './operation.ts';
 
 /** Starts the record: Records, or a journal. */
 export interface RecordStart {

@@ -5,8 +5,8 @@
  */
 
 import { POLICY, type Policy } from '../../../storage/journal/journal-memory.ts';
-import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';
 import { isMarkerKey, isSessionKey } from '../../../storage/keyspace/own-keys.ts';
+import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';
 
 interface Rule {
   keys: KeyMatcher;

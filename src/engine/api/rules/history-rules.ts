@@ -1,7 +1,7 @@
 /** Which keys have a history: the setting history-rule. Objects never change. */
 import { parseDuration } from '../../../config/settings-codec-rules.ts';
-import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';
 import { isHistoryKey, isSessionKey } from '../../../storage/keyspace/own-keys.ts';
+import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';
 import { HISTORY_RULES, rulesText, setRulesText } from '../../../storage/shard/rules-text.ts';
 import { PROCESS } from '../../../storage/shard/shared-memory.ts';
 

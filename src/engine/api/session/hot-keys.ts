@@ -15,8 +15,8 @@ import { integerBytes } from '../../../resp/numbers.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { type HotKey, HotKeyTable, METRIC } from '../../stats/hot-key-table.ts';
 import { CONTROL, type HotKeysMemory, TOTALS } from '../../stats/hot-keys-memory.ts';
-import { keyPositions } from '../spec/command-keys.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
+import { keyPositions } from '../spec/command-keys.ts';
 
 /** The states of the tracking. */
 const NONE = 0;
@@ -157,7 +157,11 @@ export class HotKeys {
     const [byTime, byTraffic] = [control[CONTROL.byTime] === 1, control[CONTROL.byTraffic] === 1];
     const count = control[CONTROL.count];
     return {
-      isTracking, byTime, byTraffic, ratio: control[CONTROL.ratio], beganMs: control[CONTROL.beganMs],
+      isTracking,
+      byTime,
+      byTraffic,
+      ratio: control[CONTROL.ratio],
+      beganMs: control[CONTROL.beganMs],
       durationMs: (isTracking ? this.nowMs() : control[CONTROL.endsMs]) - control[CONTROL.beganMs],
       ...(isTracking ? this.cpuTime() : { user: control[CONTROL.user], system: control[CONTROL.system] }),
       micros: this.total(METRIC.micros),

@@ -1,8 +1,8 @@
 /** Clients on this machine. Settings can restrict DEBUG and MODULE to them. */
 
 import { isLoopbackAddress } from '../../../env/addresses.ts';
-import type { Session } from './session.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
+import type { Session } from './session.ts';
 
 /** Returns true for the Unix socket and for connections from a loopback address. */
 export function isLocal(session: Pick<Session, 'isUnixSocket' | 'addr'>): boolean {

@@ -8,10 +8,10 @@ import type { DatabaseSet } from '../../acl/database-set.ts';
 import { KEY_USE, type Selector } from '../../acl/selector.ts';
 import type { User } from '../../acl/user.ts';
 import { TOPIC } from '../../pubsub/subscription-registry.ts';
+import { type CommandDirectory, type CommandInfo, keyUseOf } from '../spec/command-info.ts';
 import { INVALID_KEYS, keysWithSpecs, specPositions } from '../spec/command-keys.ts';
-import type { Session } from './session.ts';
 import { FLAG, type KeySpec } from '../spec/spec.ts';
-import { keyUseOf, type CommandInfo, type CommandDirectory } from '../spec/command-info.ts';
+import type { Session } from './session.ts';
 
 /** What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY does. */
 export const DENIED = { database: 1, command: 2, key: 3, channel: 4, unnamedKeys: 5 } as const;

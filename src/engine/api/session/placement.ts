@@ -6,9 +6,9 @@
  */
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
 import type { Session } from './session.ts';
 import { RUN, type Verdict } from './verdict.ts';
-import type { CommandInfo } from '../spec/command-info.ts';
 
 /** The slots whose keys were all on this node at one moment. */
 export interface LocalSlots {

@@ -1,8 +1,8 @@
 /** The data of an earlier moment, which a connection reads after CLIENT SNAPSHOT (src/engine/dispatch/modes). */
 import type { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import type { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
-import type { Session } from './session.ts';
 import type { Operation } from '../records/operation.ts';
+import type { Session } from './session.ts';
 
 /** The view cannot be read. The message is the error reply. */
 export class ReadViewError extends Error {}

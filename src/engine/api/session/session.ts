@@ -3,10 +3,10 @@
  * It has no socket. The connection (src/server) sets `peer`, through which the session can act on it.
  */
 
-import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../../../native-free-shm/heap-budget.ts';
-import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { SnapshotMemoryGauge } from '../../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
+import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
@@ -24,18 +24,18 @@ import type { LatencyEvents } from '../../stats/latency-events.ts';
 import type { ShardLoads } from '../../stats/shard-loads.ts';
 import type { SlotLoads } from '../../stats/slot-loads.ts';
 import type { SlowLog } from '../../stats/slow-log.ts';
+import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import type { ClientState, ClientStates } from './client-state.ts';
 import { ClientTraffic } from './client-traffic.ts';
 import type { HotKeys } from './hot-keys.ts';
-import type { ReadView, ReadViewOpener } from './read-view.ts';
 import type { Placement } from './placement.ts';
+import type { ReadView, ReadViewOpener } from './read-view.ts';
 import { REPLY_MODE } from './reply-mode.ts';
 import type { ServerControl } from './server-control.ts';
 import type { SizeLogs } from './size-logs.ts';
 import { endTransaction, newTransaction, type Transaction } from './transaction.ts';
 import type { UserKeeper } from './user-keeper.ts';
 import type { BlockedCommand, SplicedReply, WaitingClients, WatchedKey, WatchedKeys } from './waiting.ts';
-import type { CommandInfo, CommandDirectory } from '../spec/command-info.ts';
 
 /** What commands can use of their thread and of the server. One object per thread. Everything that INFO shows is declared by InfoSource. */
 export interface ServerContext extends InfoSource {

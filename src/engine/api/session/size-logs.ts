@@ -5,8 +5,8 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Args } from '../../../resp/args.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../../stats/slow-log.ts';
-import { isSecretArgument } from '../spec/secret-arguments.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
+import { isSecretArgument } from '../spec/secret-arguments.ts';
 
 const SETTINGS = {
   request: { from: 'commandlog-request-larger-than', max: 'commandlog-large-request-max-len' },

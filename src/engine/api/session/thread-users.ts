@@ -3,8 +3,8 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { Users, type UsersMemory } from '../../acl/users.ts';
-import { aclCatalog } from './permission.ts';
 import type { CommandDirectory } from '../spec/command-info.ts';
+import { aclCatalog } from './permission.ts';
 
 /** Creates one thread's view of the server's users, which are in shared memory. */
 export function threadUsers(

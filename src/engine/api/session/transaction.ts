@@ -11,8 +11,8 @@
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { Args } from '../../../resp/args.ts';
-import { FLAG } from '../spec/spec.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
+import { FLAG } from '../spec/spec.ts';
 
 /** If a queued command has one of these flags, the gate checks EXEC for it too. */
 const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;

@@ -5,9 +5,9 @@
 
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import type { Session } from './session.ts';
-import type { CommandInfo } from '../spec/command-info.ts';
 import type { Operation } from '../records/operation.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
+import type { Session } from './session.ts';
 
 /** Journal positions that WAITAOF waits for. */
 export interface AwaitedJournals {

@@ -10,7 +10,6 @@ import { type CommandFacts, FLAG, type KeyFlag, type KeySpec } from './spec.ts';
 /** Which shards a command latches, as numbers. */
 export const REACH = { keys: 0, all: 1, chosen: 2 } as const;
 
-
 /** A command or subcommand at run time: its facts, and the numbers and bits that are computed from it once. */
 export abstract class CommandInfo {
   readonly spec: CommandFacts;

@@ -1,8 +1,8 @@
 /** Finds the key arguments of a command by its key specs. */
 import type { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
-import type { KeySpec } from './spec.ts';
 import type { CommandInfo } from './command-info.ts';
+import type { KeySpec } from './spec.ts';
 
 /** The arguments do not fit the key specs: the number of keys is invalid, or keys are missing. */
 export const INVALID_KEYS = -1;

@@ -20,11 +20,11 @@ import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { ERR, exceptionError } from '../../api/errors.ts';
 import { BUSY, DONE, GATE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
+import { REACH } from '../../api/spec/command-info.ts';
 import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
 import type { Executor } from '../executor.ts';
-import { KEY_IS_MOVING } from '../waiting/key-locks.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
-import { REACH } from '../../api/spec/command-info.ts';
+import { KEY_IS_MOVING } from '../waiting/key-locks.ts';
 
 const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;

@@ -1,11 +1,11 @@
 /** The flags of a script's shebang line, as the gate needs them. */
 
 import type { Args } from '../../../resp/args.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { scriptHeader } from '../../scripting/script-header.ts';
 import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
 import { shaOfArgument } from '../../scripting/script-sha.ts';
-import type { CommandInfo } from '../../api/spec/command-info.ts';
 
 const NO_WRITES = 'no-writes';
 

@@ -19,7 +19,6 @@ import type { Transaction } from '../../api/session/transaction.ts';
 import { DONE, type Verdict } from '../../api/session/verdict.ts';
 import type { SplicedReply } from '../../api/session/waiting.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import { AtomicBatch } from './atomic-batch.ts';
 import { countCall } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
 import type { CommandTiming } from '../command-timing.ts';
@@ -29,6 +28,7 @@ import type { ClientViews } from '../modes/client-views.ts';
 import { SessionModes } from '../modes/session-modes.ts';
 import { feedMonitors } from '../monitor-feed.ts';
 import { refuseInExec } from '../rights.ts';
+import { AtomicBatch } from './atomic-batch.ts';
 import type { Scripts } from './scripts.ts';
 import type { Watches } from './watches.ts';
 

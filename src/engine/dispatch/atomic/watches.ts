@@ -3,13 +3,17 @@
  * later.
  */
 
-import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import {
+  type CleanupSteps,
+  type DeferredCleanup,
+  latchFor,
+} from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
+import type { Operation } from '../../api/records/operation.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { WatchedKey, WatchedKeys } from '../../api/session/waiting.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
-import type { Operation } from '../../api/records/operation.ts';
 
 /** The max number of watches that EXEC removes under its latches. */
 const MAX_LATCHED = 64;

@@ -20,7 +20,12 @@ export interface Candidate {
 export class EvictionPool {
   /** The first `count` are in ascending order of their score; the others are free. */
   private readonly candidates: Candidate[] = Array.from({ length: CANDIDATES }, () => ({
-    score: 0, shard: 0, db: 0, hash: 0, key: Buffer.alloc(FIRST_KEY_BYTES), keyBytes: 0,
+    score: 0,
+    shard: 0,
+    db: 0,
+    hash: 0,
+    key: Buffer.alloc(FIRST_KEY_BYTES),
+    keyBytes: 0,
   }));
   private count = 0;
 

@@ -3,9 +3,9 @@
  * journal. Without these steps there would be a fourth, in free pages that do not fit or in a snapshot.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { DiscardPages } from '../../../../native-free-shm/memory/page-pool.ts';
 import { PURGE_STEP_BYTES } from '../../../../native-free-shm/memory/pool-keeper.ts';
+import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';

@@ -1,7 +1,7 @@
 /** The limits for the data of all shards together: the setting maxmemory, and what the container leaves. One object per thread. */
 
-import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
+import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { ContainerLimit } from '../../stats/container-limit.ts';
 import { RuleLimits } from './rule-limits.ts';

@@ -4,8 +4,8 @@ import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy, evictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { Command } from '../../api/command.ts';
-import { keyPositions, specPositions } from '../../api/spec/command-keys.ts';
 import { GENERAL_POLICY, type MemoryRules } from '../../api/rules/memory-rules.ts';
+import { keyPositions, specPositions } from '../../api/spec/command-keys.ts';
 import type { KeySpec } from '../../api/spec/spec.ts';
 import type { MemoryLimit } from './memory-budget.ts';
 

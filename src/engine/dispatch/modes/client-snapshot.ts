@@ -14,11 +14,11 @@ import { isRangeError } from '../../../env/thrown.ts';
 import { CopyTooLargeError, ValueCopy } from '../../../storage/keyspace/value-copy.ts';
 import { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
-import { type ReadView, ReadViewError, type ReadViewTable } from '../../api/session/read-view.ts';
+import type { Operation } from '../../api/records/operation.ts';
 import type { LocalSlots } from '../../api/session/placement.ts';
+import { type ReadView, ReadViewError, type ReadViewTable } from '../../api/session/read-view.ts';
 import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
-import type { Operation } from '../../api/records/operation.ts';
 
 export const ENDED =
   'SNAPSHOT The snapshot has ended: it needed more than snapshot-memory, or the data was loaded again';

@@ -3,13 +3,13 @@ import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/
 import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import type { Operation } from '../../api/records/operation.ts';
 import type { ReadView, ReadViewOpener } from '../../api/session/read-view.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { Executor } from '../executor.ts';
 import { ClientSnapshot } from './client-snapshot.ts';
 import { HistoryMoment } from './history-moment.ts';
 import { type CopyOwner, OldCopies } from './old-copies.ts';
-import type { Operation } from '../../api/records/operation.ts';
 
 const BLOCKS_PER_STEP = 64;
 

@@ -8,10 +8,10 @@ import type { LooseValue } from '../../../storage/keyspace/value-copy.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { RdbReader } from '../../../storage/types/encodings/rdb-reader.ts';
 import { NO_KEY, type OldValue, valueInHistory } from '../../api/records/key-history.ts';
+import type { Operation } from '../../api/records/operation.ts';
 import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
 import type { ClientViews } from './client-views.ts';
 import { CopyOwner } from './old-copies.ts';
-import type { Operation } from '../../api/records/operation.ts';
 
 const NO_RULE = 'NOHISTORY No history-rule matches the key';
 const TOO_EARLY = 'NOHISTORY The history of the key does not reach back to that time';

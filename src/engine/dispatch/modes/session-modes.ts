@@ -12,15 +12,15 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { BAD_ONCE, type Session } from '../../api/session/session.ts';
-import { FLAG } from '../../api/spec/spec.ts';
 import { BUSY, DONE, type Verdict } from '../../api/session/verdict.ts';
+import { FLAG } from '../../api/spec/spec.ts';
 import type { AtomicBatch } from '../atomic/atomic-batch.ts';
+import { flagsWithScript } from '../atomic/script-flags.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, refuseByFlags } from '../gate.ts';
-import { flagsWithScript } from '../atomic/script-flags.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
-import type { ClientViews } from './client-views.ts';
 import { ClientSnapshot, ENDED } from './client-snapshot.ts';
+import type { ClientViews } from './client-views.ts';
 import { OnceRecord } from './once-record.ts';
 import { hasUnnamedKeys, ONLY_IN_EXEC, UNNAMED_KEYS } from './versioned-commands.ts';
 

@@ -7,10 +7,10 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
-import { keysWithSpecs } from '../../api/spec/command-keys.ts';
 import type { HistoryEntry } from '../../api/records/key-history.ts';
 import type { KeyVersions } from '../../api/records/key-versions.ts';
 import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
+import { keysWithSpecs } from '../../api/spec/command-keys.ts';
 import { FLAG, type KeySpec } from '../../api/spec/spec.ts';
 import type { Executor } from '../executor.ts';
 

@@ -3,9 +3,9 @@
  * these changes are as durable as the policies require (rule "durable before visible", rule "written before the reply").
  */
 
+import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { ReplyLedger } from './reply-ledger.ts';
 import { WrittenReplies } from './written-replies.ts';
-import type { CommandInfo } from '../../api/spec/command-info.ts';
 
 /** The position that stands for the head of the journal when the batch ends. */
 export const HEAD = Number.POSITIVE_INFINITY;

@@ -4,12 +4,12 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';
 import { BAD_ONCE, type ServerContext, type Session } from '../../api/session/session.ts';
 import { ANSWERED } from '../../api/session/verdict.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
-import type { BatchEffects } from './batch-effects.ts';
-import { countCall } from '../call-statistics.ts';
 import type { Scripts } from '../atomic/scripts.ts';
 import { execRefused } from '../atomic/transactions.ts';
-import type { CommandInfo } from '../../api/spec/command-info.ts';
+import { countCall } from '../call-statistics.ts';
+import type { BatchEffects } from './batch-effects.ts';
 
 const MINUS = 45;
 
@@ -40,8 +40,7 @@ export class CommandReplies {
     if (session.onceNumber !== 0) session.useUpOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     const { replies } = this.batch;
-    if (replies !== null && (command.usesData || command.spec.showsStream))
-      replies.add(session, start, this.reply.pos);
+    if (replies !== null && (command.usesData || command.spec.showsStream)) replies.add(session, start, this.reply.pos);
     return ANSWERED;
   }
 

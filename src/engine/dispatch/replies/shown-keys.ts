@@ -10,9 +10,9 @@ import type { Journal } from '../../../storage/journal/journal.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import type { KeyChanges } from '../../api/records/key-changes.ts';
-import { type BatchEffects, HEAD } from './batch-effects.ts';
-import type { ShardRouter } from '../shard-router.ts';
 import { REACH } from '../../api/spec/command-info.ts';
+import type { ShardRouter } from '../shard-router.ts';
+import { type BatchEffects, HEAD } from './batch-effects.ts';
 
 /** Marks the positions in the running batch. Call `atStart` for each latched shard, and `note` after each command. */
 export class ShownKeys {

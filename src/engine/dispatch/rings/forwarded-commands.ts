@@ -11,8 +11,8 @@ import type { Command } from '../../api/command.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import type { CommandReplies } from '../replies/command-replies.ts';
 import type { Executor } from '../executor.ts';
+import type { CommandReplies } from '../replies/command-replies.ts';
 import {
   encodeForward,
   encodeReply,

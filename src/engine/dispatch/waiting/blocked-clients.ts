@@ -13,23 +13,27 @@
  * Invariant 3: requests that have ended are removed later, under the latch of their shard. They have no effect any more.
  */
 
-import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import {
+  type CleanupSteps,
+  type DeferredCleanup,
+  latchFor,
+} from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../../storage/shard/waiter-queues.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
 import { areSynced } from '../../api/records/journal-positions.ts';
+import type { Operation } from '../../api/records/operation.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../../api/session/waiting.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
-import type { CommandReplies } from '../replies/command-replies.ts';
 import type { CommandTiming } from '../command-timing.ts';
-import { DeadlineQueue } from './deadline-queue.ts';
 import type { Executor } from '../executor.ts';
+import type { CommandReplies } from '../replies/command-replies.ts';
 import { refuseByRights } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
-import type { Operation } from '../../api/records/operation.ts';
+import { DeadlineQueue } from './deadline-queue.ts';
 
 export const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 /** Requests that are removed per acquisition of a latch. */

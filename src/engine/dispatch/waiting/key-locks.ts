@@ -6,10 +6,10 @@
 import { Args } from '../../../resp/args.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import type { CommandContext } from '../../api/command-context.ts';
-import { FLAG } from '../../api/spec/spec.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
-import type { ShardRouter } from '../shard-router.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
+import { FLAG } from '../../api/spec/spec.ts';
+import type { ShardRouter } from '../shard-router.ts';
 
 export const KEY_IS_MOVING = 'TRYAGAIN An earlier MIGRATE of this transaction has not moved the key yet';
 

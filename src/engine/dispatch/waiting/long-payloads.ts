@@ -1,5 +1,9 @@
 /** A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt (src/storage/keyspace/rdb/payload-build.ts). */
-import { type CleanupSteps, type DeferredCleanup, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import {
+  type CleanupSteps,
+  type DeferredCleanup,
+  latchFor,
+} from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Args } from '../../../resp/args.ts';
 import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';

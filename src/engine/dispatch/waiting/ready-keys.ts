@@ -33,10 +33,10 @@ import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
-import { ROLE_CHANGED, WAITERS_PER_PIECE } from './blocked-clients.ts';
 import type { Executor } from '../executor.ts';
 import { refuseRemotely } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
+import { ROLE_CHANGED, WAITERS_PER_PIECE } from './blocked-clients.ts';
 
 /** Microseconds for which a thread tries to get the latch of another shard while it holds latches. */
 const TRY_MICROS = 20;
@@ -82,7 +82,14 @@ export class ReadyKeys {
   private readonly args = new Args();
   private readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
   private readonly who: WaiterRequest = {
-    claimIndex: 0, ticket: 0, worker: 0, rowId: 0, db: 0, options: 0, record: 0, sessionId: 0,
+    claimIndex: 0,
+    ticket: 0,
+    worker: 0,
+    rowId: 0,
+    db: 0,
+    options: 0,
+    record: 0,
+    sessionId: 0,
   };
 
   constructor(parts: {

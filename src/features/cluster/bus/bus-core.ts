@@ -5,7 +5,7 @@ import type { BusEvent, BusOutput, BusSettings, ClusterConfig, LocalFacts } from
 import { restoreConfig } from './bus-view.ts';
 import { runElection } from './elections.ts';
 import { suspectIfSilent, updateClusterState } from './failure-detection.ts';
-import { recordOffset, onPacket } from './incoming-packets.ts';
+import { onPacket, recordOffset } from './incoming-packets.ts';
 import { sameAddress } from './known-node.ts';
 import { answerOwedPings, onLinkDown, onLinkUp, sendExtraPing, tendLink } from './link-upkeep.ts';
 import { isCatchingUp, onPaused, tendManualFailover } from './manual-failover.ts';

@@ -1,10 +1,10 @@
 /** Finds the sender of a packet, and passes the packet to the part that it concerns. */
 import type { BusState } from './bus-state.ts';
 import { onVote, onVoteRequest } from './elections.ts';
-import { recordPong, onFailPacket } from './failure-detection.ts';
+import { onFailPacket, recordPong } from './failure-detection.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
 import { answerPing, bindAccepted, closeLink } from './link-upkeep.ts';
-import { recordFinalOffset, onPauseRequest } from './manual-failover.ts';
+import { onPauseRequest, recordFinalOffset } from './manual-failover.ts';
 import { addressOf, identify, learnDetails, learnGossip, learnOwnIp, moveTo, onStrangerMeet } from './membership.ts';
 import type { Heartbeat, Packet } from './packet.ts';
 import { learnClaim, onUpdate } from './slot-claims.ts';

@@ -1,5 +1,6 @@
 /** The subcommands that the cluster thread runs. Here their arguments become orders; the client waits for the reply. */
 
+import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -7,7 +8,6 @@ import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { BUS_PORT_DISTANCE, type BusRequest, MAX_EPOCH } from '../bus-requests.ts';
-import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 
 /** Returns the order, or an error. */
 export type OrderParser = (args: Args, session: Session) => BusRequest | string;

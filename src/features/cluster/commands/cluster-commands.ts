@@ -1,6 +1,7 @@
 /** Declares CLUSTER, ASKING, READONLY and READWRITE. They need cluster mode, `cluster-ports` or Raft. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
+import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { FlagName } from '../../../engine/api/spec/spec.ts';
 import {
@@ -48,7 +49,6 @@ import { FLUSHSLOT, SYNCSLOTS, TRIMSLOTS } from './foreign-slot-commands.ts';
 import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
 import { slotStats } from './slot-stats.ts';
-import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 
 declare module '../../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {

@@ -2,13 +2,13 @@
 
 import { mainPort } from '../../../config/listeners.ts';
 import { enumWord } from '../../../config/settings-table.ts';
+import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { hostOf } from '../../../env/addresses.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { raftTopology } from '../../raft/raft-nodes.ts';
 import { TopologyView } from './topology-view.ts';
-import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 
 export const NO_CLUSTER = 'ERR This instance has cluster support disabled';
 

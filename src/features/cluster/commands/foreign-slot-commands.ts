@@ -5,6 +5,7 @@
 
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -26,7 +27,6 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../../../storage/keyspace/slot.ts';
 import { hasTopology, NO_CLUSTER } from './cluster-topology.ts';
 import { shardOfSlotArgument } from './slot-keys.ts';
-import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 
 const ONLY_FROM_MASTERS = 'ERR Only the master of this server can send this command';
 const MOVING = 'TRYAGAIN The slot is being moved to another node';

@@ -2,8 +2,8 @@
 
 import { isIP, SocketAddress } from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import { isLoopback } from '../../../env/addresses.ts';
+import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import type { BusSettings } from '../bus/bus-types.ts';
 import type { Address } from '../bus/packet.ts';
 import { isPlainName } from '../bus/packet.ts';

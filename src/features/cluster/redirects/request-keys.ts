@@ -1,10 +1,10 @@
 /** The keys of a request: those of a command, or of all commands of an EXEC, and the key in which CLIENT ONCE stores the reply. */
 import type { Session } from '../../../engine/api/session/session.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 export const NO_SLOT = -1;
 const NO_BYTES = Buffer.alloc(0);

@@ -1,11 +1,11 @@
 /** The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that has partly run. */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Args } from '../../../resp/args.ts';
 import { NO_SLOT } from './request-keys.ts';
 import { SLOT_ERROR } from './slot-errors.ts';
 import type { SlotGate } from './slot-gate.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const NOT_LOCAL = 'ERR Script attempted to access a non local key in a cluster node';
 const OTHER_SLOT = 'ERR Script attempted to access keys that do not hash to the same slot';

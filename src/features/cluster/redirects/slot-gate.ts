@@ -4,12 +4,13 @@
  * The verdict BUSY means that the request waits until its slot is released, or its keys have moved.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
-import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
+import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
 import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { ClientSnapshot } from '../../../engine/dispatch/modes/client-snapshot.ts';
-import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
 import type { Args } from '../../../resp/args.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { GENERATION_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
@@ -17,7 +18,6 @@ import { ASKING, clusterClient, isAsking, readsReplica } from '../cluster-client
 import { NO_SLOT, namesChannels, RequestKeys, storesReply } from './request-keys.ts';
 import { redirection, SLOT_ERROR } from './slot-errors.ts';
 import { FREE, type SlotView } from './slot-view.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const FREE_READS = FREE.reads;
 const FREE_ALL = FREE.all;
@@ -96,7 +96,8 @@ export class SlotGate {
     const verdict =
       this.free[slot] === FREE_ALL ? RUN : this.admitSlot(session, command, slot, flagsOf(session, command, args));
     const { readView } = session;
-    if (verdict === REDIRECT || !(readView instanceof ClientSnapshot) || readView.slots!.hasAllKeys(slot)) return verdict;
+    if (verdict === REDIRECT || !(readView instanceof ClientSnapshot) || readView.slots!.hasAllKeys(slot))
+      return verdict;
     return this.refuse(SLOT_ERROR.notInSnapshot);
   }
 

@@ -3,6 +3,7 @@
 import { type LocalSlots, Placement } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { REDIRECT, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -13,7 +14,6 @@ import { ScriptSlots } from './script-slots.ts';
 import { SlotGate } from './slot-gate.ts';
 import type { SlotTable } from './slot-table.ts';
 import { SlotView } from './slot-view.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 /** Connects a worker's engine to the slot gate, which decides whether a command runs, waits or is redirected. */
 export class SlotPlacement extends Placement {

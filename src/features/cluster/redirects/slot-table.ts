@@ -8,8 +8,8 @@
  * A thread that takes a shard's latch after the change has seen the last command that ran there by the old table.
  */
 
-import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import { NodeListCodec } from '../../../storage/keyspace/slot-text.ts';

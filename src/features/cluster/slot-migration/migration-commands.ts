@@ -1,5 +1,6 @@
 /** The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest (src/features/cluster/slot-migration). */
 
+import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -11,7 +12,6 @@ import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { MAX_EPOCH } from '../bus-requests.ts';
 import { inCluster } from '../commands/cluster-topology.ts';
 import type { MigrateSlotsRequest, MigrationPlan, MigrationRequest } from './migration-messages.ts';
-import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 
 /** Returns the request, or the error. */
 type Parser = (args: Args, session: Session) => MigrationRequest | string;

@@ -4,8 +4,8 @@
  */
 import type { Command } from '../../../engine/api/command.ts';
 import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
-import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { nextIteration } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';

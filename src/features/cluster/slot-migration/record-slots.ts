@@ -1,16 +1,20 @@
 /** Compares the keys of a record with the slots of a migration. */
 
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import type { Args } from '../../../resp/args.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { hasSlot } from '../bus/slot-ranges.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const fewKeys = new Int32Array(64);
 
 /** Returns whether none, some or all of a command's keys are in these slots. */
-export function keysInSlots(command: CommandInfo | null, args: Args, slots: readonly SlotRange[]): 'none' | 'some' | 'all' {
+export function keysInSlots(
+  command: CommandInfo | null,
+  args: Args,
+  slots: readonly SlotRange[],
+): 'none' | 'some' | 'all' {
   if (command === null || !command.hasDataHandler || !command.arityFits(args.count)) return 'none';
   const keys = args.count <= fewKeys.length ? fewKeys : new Int32Array(args.count);
   const count = keyPositions(command, args, keys);

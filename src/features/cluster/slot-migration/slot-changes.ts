@@ -4,6 +4,7 @@
  */
 
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
+import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
@@ -12,7 +13,6 @@ import { isMarkerKey } from '../../../storage/keyspace/own-keys.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { FLUSHED } from './migration-job.ts';
 import { keysInSlots } from './record-slots.ts';
-import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 
 /** The event loop runs after this many bytes of the stream. */
 const TURN_BYTES = 512 * 1024;

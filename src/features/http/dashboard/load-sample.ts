@@ -57,9 +57,19 @@ export function sampleBetween(before: Totals, now: Totals): Sample {
   const [median, p99, p999] = percentilesBetween(before, now, [0.5, 0.99, 0.999]);
   const { timeMs, memory, resident, clients } = now;
   return {
-    timeMs, memory, resident, clients, median, p99, p999,
-    commands: rate('commands'), received: rate('received'), sent: rate('sent'),
-    errors: rate('errors'), evicted: rate('evicted'), expired: rate('expired'),
+    timeMs,
+    memory,
+    resident,
+    clients,
+    median,
+    p99,
+    p999,
+    commands: rate('commands'),
+    received: rate('received'),
+    sent: rate('sent'),
+    errors: rate('errors'),
+    evicted: rate('evicted'),
+    expired: rate('expired'),
     hitRatio: lookups === 0 ? null : rate('hits') / lookups,
   };
 }

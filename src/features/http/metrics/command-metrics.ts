@@ -1,7 +1,7 @@
 /** Metrics with a label for each command, database, error or event, with the names and types of redis_exporter. */
 
-import { infoCommands } from '../../../engine/api/spec/info-commands.ts';
 import type { ServerContext } from '../../../engine/api/session/session.ts';
+import { infoCommands } from '../../../engine/api/spec/info-commands.ts';
 import type { LatencySample } from '../../../engine/stats/latency-events.ts';
 import type { MetricText } from './metric-text.ts';
 

@@ -9,12 +9,12 @@ import { SKEIN_VERSION } from '../../../config/version.ts';
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { failedChecks } from '../../../engine/stats/health.ts';
 import { infoText } from '../../../engine/stats/info.ts';
-import { addCommandMetrics, addDatabaseMetrics, addLogMetrics } from './command-metrics.ts';
 import type { HttpExchange } from '../http-exchange.ts';
+import { type ShardStats, shardStats, workerStats } from '../server-stats.ts';
+import { addCommandMetrics, addDatabaseMetrics, addLogMetrics } from './command-metrics.ts';
 import { addInfoMetrics } from './info-metrics.ts';
 import { MetricText } from './metric-text.ts';
 import { addRaftMetrics } from './raft-metrics.ts';
-import { type ShardStats, shardStats, workerStats } from '../server-stats.ts';
 
 /** Sends all metrics as one text. It does not check the user's rights. */
 export function answerMetrics(exchange: HttpExchange): void {

@@ -12,11 +12,11 @@
  * Invariant 2: a node has at least one piece. A piece is empty only if it is the only one.
  * Invariant 3: a change never moves a node, so each text block can be rewritten without regard to the others.
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import type { Text } from '../text/compact-text.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { Text } from '../text/compact-text.ts';
 
 export const TEXT = { bytes: 0, references: 1, documentBytes: 2 } as const;
 export const TEXT_HEADER_BYTES = 12;

@@ -1,12 +1,12 @@
 /** The documents of one shard: the directories of their nodes, their size, and how they are freed and defragmented (layout: blocks.ts). */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { ValueKind } from '../../../storage/types/value-kind.ts';
 import { Blocks, ENTRY, ENTRY_WORDS, NODE, NODE_BYTES, referenceAt, TEXT, writeReference } from './blocks.ts';
 import { NameTables } from './name-table.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_JSON = 7;

@@ -2,8 +2,9 @@
  * One value in a stored document or in plain compact text, and the ways to its elements. Paths are evaluated on these objects. They point into the
  * arena, so they are valid only under the shard's latch, and until the document changes.
  */
-import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
+import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import {
   decodedLength,

@@ -83,8 +83,14 @@ export function characterBytes(buf: Buffer, at: number): number {
 
 /** The bytes that the short escapes stand for, by their letter. */
 export const ESCAPED: Readonly<Record<number, number | undefined>> = {
-  34: 34, 47: 47, 92: 92,
-  98: 8, 102: 12, 110: 10, 114: 13, 116: 9,
+  34: 34,
+  47: 47,
+  92: 92,
+  98: 8,
+  102: 12,
+  110: 10,
+  114: 13,
+  116: 9,
 };
 
 /** Returns the UTF-8 bytes of a string, which is given with its quotes. The result may share the memory of `text`. */

@@ -1,10 +1,10 @@
 /** The declarations of CLIENT CONSISTENCY and CLIENT TOKEN. */
 
+import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 import type { FlagName } from '../../../engine/api/spec/spec.ts';
 import { integer, oneOf, optional, sessionCommandFamily, text, token } from '../../../engine/api/spec/spec-parts.ts';
 import { withRaft } from './group-admin.ts';
 import { clientConsistency, clientToken } from './read-choice.ts';
-import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 
 const subcommand = sessionCommandFamily('connection', 'connection');
 const OWN: FlagName[] = ['noscript', 'loading', 'stale'];

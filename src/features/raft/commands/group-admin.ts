@@ -1,10 +1,11 @@
 /** Commands that change or show a Raft group. They work at any member. */
+
+import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followersOf, isReachable, leaderOf, leadsAny, membersOf, nodeName, ownId } from '../group-view.ts';
 import { type RaftWords, STATUS } from '../raft-memory.ts';
-import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 
 export type RaftHandler = (raft: RaftWords, session: Session, args: Args, reply: ReplyWriter) => void;
 

@@ -1,11 +1,12 @@
 /** WAIT and WAITAOF with Raft: the followers count as replicas, beside the ordinary ones. A follower syncs a log entry before it answers. */
+
+import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WaitOptions, waitOptions } from '../../replication/wait.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RegionWords, STATUS } from '../raft-memory.ts';
-import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 
 const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
 /** A position that is never durable: the worker stays registered for news of the Raft thread. */

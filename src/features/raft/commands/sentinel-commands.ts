@@ -1,17 +1,17 @@
 /** What clients ask a Sentinel. Each member of a Raft group answers, and the master is the leader of region 0. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
+import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { FlagName } from '../../../engine/api/spec/spec.ts';
 import { container, sessionCommandFamily, text } from '../../../engine/api/spec/spec-parts.ts';
+import { unknownCommandError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Member } from '../core/raft-types.ts';
 import { isReachable, leaderOf, membersOf, nodeName, ownId } from '../group-view.ts';
 import { type RaftWords, STATUS } from '../raft-memory.ts';
 import { type RaftHandler, withRaft } from './group-admin.ts';
-import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
-import { unknownCommandError } from '../../../engine/api/spec/unknown-commands.ts';
 
 type Fields = Record<string, string | number>;
 

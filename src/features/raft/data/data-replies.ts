@@ -6,10 +6,10 @@
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
+import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
-import { REACH, type CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 export const MARK_WORDS = 3;
 /** These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed. */

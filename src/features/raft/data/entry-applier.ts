@@ -8,10 +8,10 @@ import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-
 import type { Command } from '../../../engine/api/command.ts';
 import { DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { FROM_LOG, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
+import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';

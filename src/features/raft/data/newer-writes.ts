@@ -1,11 +1,11 @@
 /** Refuses the writes that an earlier program cannot apply, while the group may still have such a member (../group-version.ts). */
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { Args } from '../../../resp/args.ts';
 import { hasPayloadForm, payloadType } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import { RDB_TYPE } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { groupVersion } from '../group-view.ts';
 import type { RaftWords } from '../raft-memory.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 /** This version adds JSON, Bloom filters, vector sets and search indexes. The commands of a further module need a further version. */
 const VERSION_WITH_MODULES = 3;

@@ -4,6 +4,7 @@ import { ERR } from '../../../engine/api/errors.ts';
 import { Placement, type StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { RETRY, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import type { Args } from '../../../resp/args.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
@@ -13,7 +14,6 @@ import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
 import { mayBeNewer, refuseNewerTransaction, refuseNewerWrite, takesNewerWrites } from './newer-writes.ts';
 import { HERE, isWellFormed, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free space on a majority of the members';

@@ -9,17 +9,17 @@
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { mayRun } from '../../../engine/api/session/permission.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
+import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
+import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
-import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
 import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { followerServes } from '../follower-reads.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, type RegionWords } from '../raft-memory.ts';
-import { REACH, type CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 /** Outcomes of `admit` that are not a region. */
 export const HERE = -1;

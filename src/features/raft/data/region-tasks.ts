@@ -25,7 +25,7 @@ import { Journal } from '../../../storage/journal/journal.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MODE, RaftWords, type RegionWords } from '../raft-memory.ts';
-import type { DataPorts, RegionRequest, RegionOutcome, RegionStep, RegionTask } from '../region-messages.ts';
+import type { DataPorts, RegionOutcome, RegionRequest, RegionStep, RegionTask } from '../region-messages.ts';
 import { SAVE_LATER } from '../region-ports.ts';
 
 /** Returns a function that runs tasks one after the other. */
@@ -75,7 +75,10 @@ export class RegionTasks {
     return true;
   }
 
-  private async run(order: RegionRequest & RegionTask, begun: (outcome: RegionOutcome) => void): Promise<RegionOutcome> {
+  private async run(
+    order: RegionRequest & RegionTask,
+    begun: (outcome: RegionOutcome) => void,
+  ): Promise<RegionOutcome> {
     try {
       if (order.kind === 'save' && order.isUrgent) this.demandSnapshot();
       if (order.kind === 'save') return await this.save(order.shards, order.path, begun);

@@ -50,10 +50,17 @@ export class RaftNode {
     const founding = this.founds ? { members: this.founds, data: await this.saveOldData(tasks, acceptor) } : null;
     const identity = { ...this.identity, group: { ...this.identity.group, shards } };
     this.thread = newThread('raft', {
-      name: 'skein-raft', trackUnmanagedFds: false, transferList: Object.values(ports),
+      name: 'skein-raft',
+      trackUnmanagedFds: false,
+      transferList: Object.values(ports),
       workerData: {
-        memory, ports, directory, identity, founding,
-        users: users.member.committed, configuredUsers: users.member.atStart,
+        memory,
+        ports,
+        directory,
+        identity,
+        founding,
+        users: users.member.committed,
+        configuredUsers: users.member.atStart,
       } satisfies RaftThreadData,
     });
     supervisor.watch(this.thread, 'the Raft thread', () => false);

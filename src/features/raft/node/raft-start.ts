@@ -187,7 +187,8 @@ function newIdentity(settings: SettingsStore, node: NodeId): NodeIdentity {
   const group: GroupFacts = {
     ...newGroupKeys(),
     hashKey: [random32() | 0, random32() | 0],
-    shards: settings.number('shards'), databases: settings.number('databases'),
+    shards: settings.number('shards'),
+    databases: settings.number('databases'),
     electionMs: settings.number('raft-election-timeout'),
     rules: settings.text('durability-rule'),
   };

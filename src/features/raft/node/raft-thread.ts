@@ -77,7 +77,9 @@ export class RaftThread implements RegionHost {
     this.id = identity.node;
     this.shardCount = shards;
     this.timing = new NodeTiming({
-      drift: CLOCK_DRIFT, defaultPromiseMs: electionMs, storedPromiseMs: identity.promiseMs ?? electionMs,
+      drift: CLOCK_DRIFT,
+      defaultPromiseMs: electionMs,
+      storedPromiseMs: identity.promiseMs ?? electionMs,
       heartbeatOf: (ms) => Math.min(ms / HEARTBEATS_PER_ELECTION, MAX_HEARTBEAT_MS),
       store: (promiseMs) => this.identityFile.change({ promiseMs }),
     });

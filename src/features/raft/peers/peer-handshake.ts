@@ -61,8 +61,13 @@ async function expectProof(frames: FrameSocket, wanted: string): Promise<void> {
 /** Does the caller's side, and sets `frames.peerVersion`. Rejects if the secrets differ or the callee is too old. */
 export async function greet(frames: FrameSocket, own: Credentials, to: NodeId, purpose: Purpose): Promise<void> {
   const hello: Hello = {
-    version: VERSION, group: own.group.id, from: own.node, to, purpose,
-    nonce: randomHex(NONCE_BYTES), maxVersion: OWN_VERSION,
+    version: VERSION,
+    group: own.group.id,
+    from: own.node,
+    to,
+    purpose,
+    nonce: randomHex(NONCE_BYTES),
+    maxVersion: OWN_VERSION,
   };
   frames.sendJson(hello);
   const { nonce, maxVersion } = await frames.nextJson<Pick<Hello, 'nonce' | 'maxVersion'>>();

@@ -1,6 +1,7 @@
 /** Finds the region whose leader a command needs. */
 
 import type { Session } from '../../../engine/api/session/session.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
@@ -11,7 +12,6 @@ import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 /** Serves one worker. It also keeps `sharesKeyspace` of the gate equal to `redirects` when the settings change. */
 export class CommandRegions {

@@ -1,9 +1,11 @@
 /** Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED. See README.md. */
 
+import { withHandlers } from '../../../engine/api/command.ts';
 import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { ANSWERED, LATER, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { isPaused } from '../../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -24,8 +26,6 @@ import { LeaderTunnel } from './leader-tunnel.ts';
 import { notLeaderError, STEP } from './link-protocol.ts';
 import { runStep } from './link-steps.ts';
 import { CHANGES, RelayedClient } from './relayed-client.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import { withHandlers } from '../../../engine/api/command.ts';
 
 const ONLY_AT_LEADER = 'ERR This command acts on the node that gets it, and needs the leader: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';

@@ -1,6 +1,7 @@
 /** Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG, SHUTDOWN, ACL, INFO … */
-import { FLAG } from '../../../engine/api/spec/spec.ts';
+
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
 
 /** From `subscribe` on, the relay has work even at a node that leads all regions. */
 export const ROUTE = {

@@ -56,7 +56,13 @@ export function stateOf(session: Session): LinkedState {
   const { addr, isUnixSocket, user, resp, db, noTouch, tracking } = session;
   const { readMode } = raftClient(session);
   return {
-    addr, isUnixSocket, resp, db, noTouch, user: user.name, name: session.name.slice(0, LONGEST_NAME),
+    addr,
+    isUnixSocket,
+    resp,
+    db,
+    noTouch,
+    user: user.name,
+    name: session.name.slice(0, LONGEST_NAME),
     passwords: passwordMarks(session.server.features.raft!.node.read()?.secret ?? '', user.passwords),
     isCertified: session.certifiedUser === user,
     readMode: readMode >= READ_MODE.stale ? READ_MODE.standard : readMode,

@@ -3,8 +3,9 @@ import type { Selector } from '../../../engine/acl/selector.ts';
 import { databaseAfter } from '../../../engine/api/session/permission.ts';
 import { REPLY_MODE } from '../../../engine/api/session/reply-mode.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { PARKED } from '../../../engine/api/session/verdict.ts';
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { refuseInExec } from '../../../engine/dispatch/rights.ts';
 import type { Timer } from '../../../env/host.ts';
 import { Args } from '../../../resp/args.ts';
@@ -16,7 +17,6 @@ import { LeaderRequests } from './leader-requests.ts';
 import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
 import { SubscriptionLinks } from './subscription-links.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 /** With more bytes of requests under way, the next command waits. */
 const WINDOW_BYTES = 1 << 20;

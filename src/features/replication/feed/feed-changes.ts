@@ -1,11 +1,11 @@
 /** Decides which records of the replication stream are changes for a reader of the feed, and writes them as it gets them. */
 
-import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
+import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
+import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { GlobPattern } from '../../../storage/keyspace/patterns/glob-pattern.ts';
-import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 
 /** Every other record counts as a change, also one that this server does not know: the feed must have no silent gap. */
 const NO_CHANGES: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish']);

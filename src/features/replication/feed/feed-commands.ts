@@ -1,6 +1,7 @@
 /** The change feed. */
 
 import { helpCommand } from '../../../commands/server/help-command.ts';
+import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 import {
   COUNT_OPTION,
   container,
@@ -11,7 +12,6 @@ import {
   text,
 } from '../../../engine/api/spec/spec-parts.ts';
 import { feedInfo, feedRead } from './feed.ts';
-import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 
 const command = sessionCommandFamily('server');
 const SINCE = 'skein 0.1.0';

@@ -3,8 +3,8 @@
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
-import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { refuseByRights } from '../../../engine/dispatch/rights.ts';
+import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { FeedRead } from './feed-read.ts';

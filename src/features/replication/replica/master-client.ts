@@ -45,7 +45,13 @@ export class MasterClient {
     this.synced = new SyncedOffset(-1, (positions) => areSynced(worker.durability.journals, positions));
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
-      executor, transactions: dispatcher.transactions, scripting, evictor, reply, log, session,
+      executor,
+      transactions: dispatcher.transactions,
+      scripting,
+      evictor,
+      reply,
+      log,
+      session,
       stateBits: () => access.stateBits(),
       ignoresErrors: () => applyErrors.areIgnored,
       unknownTypes: new UnknownTypes(worker.settings, (text) => worker.control.logAt('warning', text)),

@@ -12,14 +12,15 @@
 
 import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
 import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
-import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
+import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
+import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import { countCall } from '../../../engine/dispatch/call-statistics.ts';
-import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
 import { feedMonitors } from '../../../engine/dispatch/monitor-feed.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import {
@@ -28,7 +29,7 @@ import {
   FROM_SERVER,
   RecordApplier,
 } from '../../../engine/dispatch/record-applier.ts';
-import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
+import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { Args } from '../../../resp/args.ts';
@@ -45,7 +46,6 @@ import { PROCESS_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-me
 import { MasterBatch } from './master-batch.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
-import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 
 /**
  * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after `waiting`, call again when this

@@ -1,7 +1,8 @@
 /** Decides what it means when a command of the master fails on its replica (rule "a replica that differs says so"). */
+
+import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 
 const MINUS = 45;
 /** These commands of a stream change no data. Any other one may, also one that this server does not know. */

@@ -34,8 +34,13 @@ type Phase =
 
 /** The LINK state that INFO and ROLE show for each phase. */
 const SHOWN: Readonly<Record<Phase['name'], number>> = {
-  down: LINK.down, connecting: LINK.connecting, handshake: LINK.handshake,
-  header: LINK.syncing, snapshot: LINK.syncing, loading: LINK.syncing, online: LINK.connected,
+  down: LINK.down,
+  connecting: LINK.connecting,
+  handshake: LINK.handshake,
+  header: LINK.syncing,
+  snapshot: LINK.syncing,
+  loading: LINK.syncing,
+  online: LINK.connected,
 };
 
 /** Keeps the connection to the master that the setting replicaof names, and reconnects after failures. */

@@ -8,8 +8,8 @@ import {
   FileTooLargeError,
   type LoadSteps,
   loadSteps,
-  type RdbLoaded,
   type RdbLoadDeps,
+  type RdbLoaded,
   rdbLoadSteps,
   WAITS,
 } from '../../../storage/files/rdb/rdb-load.ts';
@@ -40,8 +40,7 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadDeps): LoadSte
   const deps = { ...given, firstDb: given.spaces[0].databases, library: (code: string) => void libraries.push(code) };
   if (deps.freesFirst) yield* freeDropped(deps);
   try {
-    const steps =
-      typeof source === 'string' ? rdbLoadSteps(source, deps) : pipeSteps(new BroadcastPipe(source), deps);
+    const steps = typeof source === 'string' ? rdbLoadSteps(source, deps) : pipeSteps(new BroadcastPipe(source), deps);
     return { loaded: yield* steps, libraries };
   } catch (error) {
     const isKnown = error instanceof DamageError || error instanceof FileTooLargeError;

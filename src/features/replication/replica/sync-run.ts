@@ -23,7 +23,7 @@ import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import { LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
-import type { DataSwap, SyncFailure, FullSyncRequest } from '../sync-messages.ts';
+import type { DataSwap, FullSyncRequest, SyncFailure } from '../sync-messages.ts';
 import { loadHidden } from './hidden-load.ts';
 import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 

@@ -64,8 +64,14 @@ export function formatTime(date: Date, format: string): string {
 
 /** The max digits, the least and the greatest value of each directive that `parseTime` reads as a number. */
 const NUMBERS: Readonly<Record<string, readonly [digits: number, min: number, max: number]>> = {
-  Y: [4, 0, 9999], y: [2, 0, 99], m: [2, 1, 12], d: [2, 1, 31], e: [2, 1, 31],
-  H: [2, 0, 23], M: [2, 0, 59], S: [2, 0, 60],
+  Y: [4, 0, 9999],
+  y: [2, 0, 99],
+  m: [2, 1, 12],
+  d: [2, 1, 31],
+  e: [2, 1, 31],
+  H: [2, 0, 23],
+  M: [2, 0, 59],
+  S: [2, 0, 60],
 };
 
 /** Returns unix seconds, or null if the text does not begin as the format says. Parts that the format lacks are those of 1970-01-01. */

@@ -35,15 +35,24 @@ export function* ftInfo(call: SearchCall): Steps {
   yield CURSOR_SHARD;
   const cursors = new Cursors(call.ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs()).indexIds();
   const counts = {
-    num_docs: sums.documents, max_doc_id: sums.numbers, num_terms: sums.terms, num_records: sums.postings,
-    inverted_sz_mb: (sums.postings * POSTING_BYTES) / MIB, vector_index_sz_mb: sums.vectorBytes / MIB,
+    num_docs: sums.documents,
+    max_doc_id: sums.numbers,
+    num_terms: sums.terms,
+    num_records: sums.postings,
+    inverted_sz_mb: (sums.postings * POSTING_BYTES) / MIB,
+    vector_index_sz_mb: sums.vectorBytes / MIB,
     total_inverted_index_blocks: sums.terms,
-      offset_vectors_sz_mb: 0,
-      doc_table_size_mb: (sums.numbers * 8) / MIB,
-    sortable_values_size_mb: 0, key_table_size_mb: sums.keyBytes / MIB,
-    records_per_doc_avg: sums.postings / (sums.documents || 1), bytes_per_record_avg: POSTING_BYTES,
-    offsets_per_term_avg: 0, offset_bits_per_record_avg: 0, hash_indexing_failures: sums.failures,
-    indexing: 0, percent_indexed: 1,
+    offset_vectors_sz_mb: 0,
+    doc_table_size_mb: (sums.numbers * 8) / MIB,
+    sortable_values_size_mb: 0,
+    key_table_size_mb: sums.keyBytes / MIB,
+    records_per_doc_avg: sums.postings / (sums.documents || 1),
+    bytes_per_record_avg: POSTING_BYTES,
+    offsets_per_term_avg: 0,
+    offset_bits_per_record_avg: 0,
+    hash_indexing_failures: sums.failures,
+    indexing: 0,
+    percent_indexed: 1,
   };
   reply.map(7 + Object.keys(counts).length + +index.hasOwnStopWords);
   replyDefinition(reply, index);

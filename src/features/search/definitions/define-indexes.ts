@@ -4,6 +4,7 @@
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
+import { type DataHandler, replyingErrors } from '../../../engine/api/command-spec.ts';
 import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -15,7 +16,6 @@ import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
 import { IndexDefinition } from './schema.ts';
-import { type DataHandler, replyingErrors } from '../../../engine/api/command-spec.ts';
 
 /** Each thread keeps all definitions in its heap. */
 const MAX_INDEXES = 1000;

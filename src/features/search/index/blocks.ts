@@ -2,7 +2,6 @@
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
-
 /** Accessors by block handle and index. None checks the bounds of a block, and `resized` does not reserve memory. */
 export class Blocks {
   readonly arena: Arena;

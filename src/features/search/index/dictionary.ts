@@ -4,8 +4,9 @@
  *   root   | hash table | tree in the order of the bytes | tree of the words by the hash of their stem |
  *   term   | hash | key bytes | postings | hash of the stem, and in its low bits the memory rule plus 1 | key: space in two bytes, then the text |
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';

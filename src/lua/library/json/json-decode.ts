@@ -8,9 +8,9 @@ import { allocate, checkArrayLength, joinedText, spend } from '../../runtime/lim
 import { LightUserdata, type LuaValue } from '../../runtime/lua-values.ts';
 import { numberOf } from '../../runtime/number-texts.ts';
 import { LuaTable } from '../../runtime/table.ts';
+import { NestedError, withLocation } from '../nested-error.ts';
 import { ARRAY_MARK, JsonSettings, STACK_SLOTS } from './json-settings.ts';
 import { readJsonString } from './json-string.ts';
-import { NestedError, withLocation } from '../nested-error.ts';
 
 export const JSON_NULL = new LightUserdata(0);
 const ARRAY_METATABLE = LuaTable.of({ [ARRAY_MARK]: true });

@@ -6,9 +6,9 @@ import { generalDigits } from '../../runtime/number-digits.ts';
 import { textOfNumber } from '../../runtime/number-texts.ts';
 import { LuaTable } from '../../runtime/table.ts';
 import { finishText, forgetText, startText, writeByte, writeText } from '../byte-writer.ts';
+import { NestedError, withLocation } from '../nested-error.ts';
 import { ARRAY_MARK, type JsonSettings, STACK_SLOTS, toInt } from './json-settings.ts';
 import { writeInteger, writeString } from './json-writer.ts';
-import { NestedError, withLocation } from '../nested-error.ts';
 
 const DEFAULT_PRECISION = 14;
 /** %.14g writes larger numbers with an exponent. */

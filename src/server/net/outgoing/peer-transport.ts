@@ -2,10 +2,10 @@
 
 import net from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { dial } from './dial.ts';
 import { acceptCheckedTls } from '../node-internals/tls-accepting.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
 import { readClientMaterial, readTlsMaterial } from '../tls/tls-material.ts';
+import { dial } from './dial.ts';
 
 export interface Transport {
   connect(host: string, port: number): net.Socket;

@@ -2,8 +2,9 @@
  * Loads an RDB file into the shards of one thread, in steps. Each thread reads the whole file, takes the keys of its shards and skips the
  * others. A step runs under the latches of these shards, and never waits for them: clients may use other databases meanwhile.
  */
-import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Files } from '../../../env/files.ts';
 import { skipRdbValue } from '../../keyspace/data-type-table.ts';
 import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../keyspace/entry.ts';
@@ -13,11 +14,11 @@ import { RDB_OPCODE, RDB_TYPE } from '../../keyspace/rdb/rdb-types.ts';
 import { RdbValueReader, READ } from '../../keyspace/rdb/rdb-value-reader.ts';
 import { slotOf } from '../../keyspace/slot.ts';
 import { DamagedRdbError } from '../../types/encodings/rdb-reader.ts';
+import { PUT, StringBatch } from '../string-batch.ts';
+import { TablePlan } from '../table-plan.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';
 import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
 import { RdbWalk, type SkippedKey } from './rdb-walk.ts';
-import { PUT, StringBatch } from '../string-batch.ts';
-import { TablePlan } from '../table-plan.ts';
 
 /** The budget of a step: a plain string costs 1, other entries 8. */
 const COST_PER_STEP = 512;

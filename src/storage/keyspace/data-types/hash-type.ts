@@ -1,12 +1,12 @@
 /** Hashes as a DataType. */
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
-import { HASH_ENCODING, Hashes } from '../../types/hashes/hash-value.ts';
 import type { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import { HASH_ENCODING, Hashes } from '../../types/hashes/hash-value.ts';
 import type { CopyBuilder, DataType, StructureWriter } from '../data-type.ts';
-import type { Dialect } from '../rdb/dialects.ts';
 import { NO_EXPIRY, TYPE_HASH } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
+import type { Dialect } from '../rdb/dialects.ts';
 import { readHashFields, readPairs, readRdbHash } from '../rdb/rdb-hash-reader.ts';
 import { RdbHashWriter } from '../rdb/rdb-hash-writer.ts';
 import { RDB_TYPE } from '../rdb/rdb-types.ts';

@@ -10,9 +10,9 @@
  */
 import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import type { CompactList } from '../../types/encodings/compact-list.ts';
-import { MAX_FIELD_BYTES } from '../../types/hashes/hash-fields.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
+import { MAX_FIELD_BYTES } from '../../types/hashes/hash-fields.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { NO_VALKEY_EXPIRY, RDB_TYPE } from './rdb-types.ts';
 

@@ -5,10 +5,10 @@
 import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
 import { isSoundIntSet } from '../../types/encodings/int-set.ts';
-import { LIST_ENCODING } from '../../types/lists/list-value.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
-import { MAX_SET_MEMBER_BYTES, SET_ENCODING } from '../../types/sets/set-value.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
+import { LIST_ENCODING } from '../../types/lists/list-value.ts';
+import { MAX_SET_MEMBER_BYTES, SET_ENCODING } from '../../types/sets/set-value.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 

@@ -2,10 +2,10 @@
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
+import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES } from '../../types/lists/list-nodes.ts';
 import { LIST_ENCODING } from '../../types/lists/list-value.ts';
 import { QUICK_ROOT } from '../../types/lists/quick-list.ts';
-import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import { SET_ENCODING } from '../../types/sets/set-value.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 

@@ -2,8 +2,8 @@
 import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
-import { type Dialect, OWN_DIALECT } from './dialects.ts';
 import type { Keyspace } from '../keyspace.ts';
+import { type Dialect, OWN_DIALECT } from './dialects.ts';
 import { isKnownRdbVersion, isValkeyVersion, payloadVersionFor, rdbTypeOf } from './rdb-types.ts';
 import { RdbValueWriter } from './rdb-value-writer.ts';
 

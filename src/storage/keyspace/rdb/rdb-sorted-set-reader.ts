@@ -3,9 +3,9 @@
 import { parseFloatStrict } from '../../../resp/numbers.ts';
 import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
+import { ZipWalk } from '../../types/encodings/ziplist.ts';
 import { MAX_MEMBER_BYTES } from '../../types/sorted-sets/sorted-set-index.ts';
 import { ADD_FLAG, ADD_RESULT } from '../../types/sorted-sets/sorted-set-value.ts';
-import { ZipWalk } from '../../types/encodings/ziplist.ts';
 import type { ValueSink } from '../data-type.ts';
 import { countOf } from './rdb-list-set-reader.ts';
 

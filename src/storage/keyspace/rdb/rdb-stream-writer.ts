@@ -2,6 +2,7 @@
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
+import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import {
   MAX_TIMES,
   PENDING_CONSUMER,
@@ -9,7 +10,6 @@ import {
   PENDING_MS_LOW,
   PENDING_TIMES_LOW,
 } from '../../types/streams/pending-entry.ts';
-import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import {
   CONSUMER_ACTIVE_F64,
   CONSUMER_NAME_AT,

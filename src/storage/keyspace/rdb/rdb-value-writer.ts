@@ -9,10 +9,10 @@ import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/cop
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { StructureWriter } from '../data-type.ts';
 import { dataTypeOf } from '../data-type-table.ts';
-import { type Dialect, OWN_DIALECT } from './dialects.ts';
 import { LARGE, TYPE_STRING } from '../entry.ts';
-import { RDB_TYPE, typeCodeOf } from './rdb-types.ts';
 import { ViewedEntry } from '../viewed-entry.ts';
+import { type Dialect, OWN_DIALECT } from './dialects.ts';
+import { RDB_TYPE, typeCodeOf } from './rdb-types.ts';
 
 /** Writes one value at a time to `out`: call `entry`, `writeType` and `begin`, then `step` until it returns false. */
 export class RdbValueWriter extends ViewedEntry {

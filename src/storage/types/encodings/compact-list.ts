@@ -13,8 +13,10 @@
  * Invariant 3: elements = 65535 means: that many or more, count them.
  * Invariant 4: only lists with `hasGap` have a gap; the last word of the lead is its length.
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+
 import { copyByView, LastView, MAX_VIEW_COPY, moveWithin } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
 import {
   backBytes,
@@ -25,7 +27,6 @@ import {
   sameBytes,
   writeShortText,
 } from './compact-element.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const HEADER_BYTES = 6;
 const END = 0xff;
@@ -319,7 +320,9 @@ export class CompactList {
       case STRING_6:
         return sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 1, bytes, start, length);
       case STRING_12:
-        return u8[p + 1] === (length & 255) && sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 2, bytes, start, length);
+        return (
+          u8[p + 1] === (length & 255) && sameBytes(this.arena.buf[h >>> SEGMENT_SHIFT], p + 2, bytes, start, length)
+        );
       case STRING_32:
         return (
           this.arena.view[h >>> SEGMENT_SHIFT].getUint32(p + 1, true) === length &&
@@ -495,7 +498,12 @@ export class CompactList {
     const next = arena.allocate(bytes);
     const start = this.base(h);
     this.copyLead(h, next);
-    arena.buf[h >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], this.firstBase(next), start, start + bytes - this.lead);
+    arena.buf[h >>> SEGMENT_SHIFT].copy(
+      arena.buf[next >>> SEGMENT_SHIFT],
+      this.firstBase(next),
+      start,
+      start + bytes - this.lead,
+    );
     arena.release(h);
     return next;
   }
@@ -646,7 +654,12 @@ export class CompactList {
     const total = this.bytes(h);
     const tail = this.create(HEADER_BYTES + total - at);
     const base = this.base(h);
-    arena.buf[h >>> SEGMENT_SHIFT].copy(arena.buf[tail >>> SEGMENT_SHIFT], this.base(tail) + HEADER_BYTES, base + at, base + total);
+    arena.buf[h >>> SEGMENT_SHIFT].copy(
+      arena.buf[tail >>> SEGMENT_SHIFT],
+      this.base(tail) + HEADER_BYTES,
+      base + at,
+      base + total,
+    );
     arena.view[tail >>> SEGMENT_SHIFT].setUint32(this.base(tail), HEADER_BYTES + total - at, true);
     this.recount(tail);
     arena.willChange(h);
@@ -664,7 +677,12 @@ export class CompactList {
     const body = this.bytes(other) - EMPTY_COMPACT_BYTES;
     h = this.open(h, 0, body);
     const from = this.base(other) + HEADER_BYTES;
-    arena.buf[other >>> SEGMENT_SHIFT].copy(arena.buf[h >>> SEGMENT_SHIFT], this.base(h) + this.writeOffset, from, from + body);
+    arena.buf[other >>> SEGMENT_SHIFT].copy(
+      arena.buf[h >>> SEGMENT_SHIFT],
+      this.base(h) + this.writeOffset,
+      from,
+      from + body,
+    );
     this.recount(h);
     return h;
   }
@@ -674,6 +692,7 @@ export class CompactList {
     const bytes = this.bytes(h);
     if (bytes > this.capacityFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
     const base = this.base(h);
-    if (!isSoundCompactList(this.arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes)) throw new Error('compact list: damaged');
+    if (!isSoundCompactList(this.arena.buf[h >>> SEGMENT_SHIFT], base, base + bytes))
+      throw new Error('compact list: damaged');
   }
 }

@@ -9,10 +9,11 @@
  * Invariant 1: the integers are in ascending order, without duplicates.
  * Invariant 2: all integers are as wide as the widest one ever added; they never become narrower.
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
-import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
 
 const HEADER_BYTES = 8;
 const TWO_32 = 4294967296;

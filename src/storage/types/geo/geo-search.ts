@@ -3,6 +3,8 @@
  * is that of Redis, as it decides about the order of results: centre, north, south, east, west, north-east, north-west, south-east,
  * south-west.
  */
+
+import { ScoreRange } from '../sorted-sets/score-range.ts';
 import {
   cellIndex,
   cellStart,
@@ -17,7 +19,6 @@ import {
   SCORE_STEP,
 } from './geo-hash.ts';
 import type { GeoPolygon } from './geo-polygon.ts';
-import { ScoreRange } from '../sorted-sets/score-range.ts';
 
 /** Half of the equator, in meters. */
 const MERCATOR_MAX_METERS = 20037726.37;

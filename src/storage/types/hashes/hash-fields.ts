@@ -11,13 +11,13 @@
  * Invariant 2: except for `moveEntry`, a method that moves an entry updates table and heap, and returns the new handle.
  */
 
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const TWO_32 = 4294967296;
 const WORD_META = 1;

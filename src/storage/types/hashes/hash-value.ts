@@ -15,13 +15,13 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { CompactList } from '../encodings/compact-list.ts';
-import { HashFields, MAX_EMBEDDED_BYTES, NO_FIELD_EXPIRY } from './hash-fields.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { HashFields, MAX_EMBEDDED_BYTES, NO_FIELD_EXPIRY } from './hash-fields.ts';
 
 export const HASH_ENCODING = { list: 0, table: 1, timed: 2 } as const;
 

@@ -6,11 +6,12 @@
  * A pop at the front widens the gap, a push uses it, and no other element moves. Only when one side is full does the list move
  * within its block, which makes space for many pushes.
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { elementBytes, isShortText, writeShortText } from '../encodings/compact-element.ts';
 import { CompactList } from '../encodings/compact-list.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const GAP = 2;
 /** Words of a node before its gap, and their bytes. */

@@ -13,12 +13,12 @@
  * Invariant 2: an empty list exists only within the command that created or emptied it.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
-import { QuickList } from './quick-list.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { QuickList } from './quick-list.ts';
 
 export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
 

@@ -14,10 +14,10 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
-import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
-import type { SizeLimits } from '../size-limits.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
+import type { SizeLimits } from '../size-limits.ts';
+import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
 
 const ROOT_BYTES = 32;
 const FIRST = 0;

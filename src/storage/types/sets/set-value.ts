@@ -13,15 +13,16 @@
  * Invariant 1: encoding 0 changes to 1 or 2, and 1 to 2, but never back. Only a command that stores a whole new set chooses again.
  * Invariant 2: looking up members changes neither the registers of a SetCursor nor those of the last loaded member.
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { IntSet, MAX_INT_SET_ENTRIES } from '../encodings/int-set.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const MEMBER_BYTES_MASK = 0xffffff;
 const MEMBER_AT = 8;

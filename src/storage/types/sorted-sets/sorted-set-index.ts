@@ -10,14 +10,14 @@
  * Invariant 2: the score of an entry changes only while the entry is not in the tree.
  */
 
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { copyInto, LastView } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree, type TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { compareViews, LEX_END, type LexRange, type ScoreRange } from './score-range.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const MEMBER_BYTES_MASK = 0xffffff;
 const MEMBER_AT = 16;
@@ -232,7 +232,14 @@ export class SortedSetIndex implements TieBreak {
     if (this.probe !== PROBE_BYTES) return this.probe;
     const start = ((entry & OFFSET_MASK) << 4) + MEMBER_AT;
     const end = start + this.memberBytes(entry);
-    return compareViews(this.arena.view[entry >>> SEGMENT_SHIFT], start, end, this.probeView, this.probeStart, this.probeEnd);
+    return compareViews(
+      this.arena.view[entry >>> SEGMENT_SHIFT],
+      start,
+      end,
+      this.probeView,
+      this.probeStart,
+      this.probeEnd,
+    );
   }
 
   // ---- the whole set

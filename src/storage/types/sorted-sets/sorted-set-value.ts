@@ -11,13 +11,13 @@
  * Invariant 2: no score is NaN.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
-import type { LexRange, ScoreRange } from './score-range.ts';
 import type { SizeLimits } from '../size-limits.ts';
+import type { ValueKind } from '../value-kind.ts';
+import type { LexRange, ScoreRange } from './score-range.ts';
 import { SortedSetIndex } from './sorted-set-index.ts';
 import { SortedSetList } from './sorted-set-list.ts';
-import type { ValueKind } from '../value-kind.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const LIST = 0;
 /** The maximum size of a compact list in bytes. */

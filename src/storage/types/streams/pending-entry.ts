@@ -8,8 +8,8 @@
  * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of its XNACK.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { StreamId } from './stream-id.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { StreamId } from './stream-id.ts';
 
 export const PENDING_BYTES = 32;
 export const PENDING_CONSUMER = 4;

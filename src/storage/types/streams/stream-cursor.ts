@@ -3,11 +3,11 @@
  * the stream changes. Only one iteration at a time: the cursor uses the position in the tree of nodes.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
 import { type IdOrder, StreamId } from './stream-id.ts';
 import { DELETED, SAME_FIELDS, type StreamNodes } from './stream-node.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const TWO_32 = 4294967296;
 

@@ -15,14 +15,14 @@
  * Invariant 3: entries read is -1 if their number is unknown; active ms is -1 if the consumer never got an entry.
  */
 
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import type { StreamId } from './stream-id.ts';
 import { GROUP_BY_TIME, GROUP_NACKED, GROUP_PENDING, StreamPending } from './stream-pending.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const NAME_BYTES_MASK = 0xffffff;
 /** The longest name of a group or consumer, in bytes. */
@@ -93,7 +93,13 @@ export class StreamGroups {
       const bStart = ((b & OFFSET_MASK) << 4) + nameAt;
       const aEnd = aStart + (this.word(a, 1) & NAME_BYTES_MASK);
       const bEnd = bStart + (this.word(b, 1) & NAME_BYTES_MASK);
-      return this.arena.buf[a >>> SEGMENT_SHIFT].compare(this.arena.buf[b >>> SEGMENT_SHIFT], bStart, bEnd, aStart, aEnd);
+      return this.arena.buf[a >>> SEGMENT_SHIFT].compare(
+        this.arena.buf[b >>> SEGMENT_SHIFT],
+        bStart,
+        bEnd,
+        aStart,
+        aEnd,
+      );
     });
   }
 

@@ -6,9 +6,9 @@
  *   as text:                 ms-seq, decimal
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { digitsValue, writeInteger } from '../../../resp/numbers.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const TWO_32 = 4294967296;
 const MAX_WORD = 0xffffffff;

@@ -16,11 +16,11 @@
  * Invariant 3: at least SLACK_BYTES are free after the list, so that the counts can grow even if no memory is left.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { elementBytes, isShortText, writeShortText } from '../encodings/compact-element.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
 import type { StreamId } from './stream-id.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 export const NODE_LEAD_BYTES = 16;
 const LIST_HEADER_BYTES = 6;
@@ -152,7 +152,12 @@ export class StreamNodes extends CompactList {
     const next = arena.allocate(blockBytes);
     const start = (node & OFFSET_MASK) << 4;
     const to = (next & OFFSET_MASK) << 4;
-    arena.buf[node >>> SEGMENT_SHIFT].copy(arena.buf[next >>> SEGMENT_SHIFT], to, start, start + NODE_LEAD_BYTES + total);
+    arena.buf[node >>> SEGMENT_SHIFT].copy(
+      arena.buf[next >>> SEGMENT_SHIFT],
+      to,
+      start,
+      start + NODE_LEAD_BYTES + total,
+    );
     return next;
   }
 
@@ -215,7 +220,8 @@ export class StreamNodes extends CompactList {
 
   /** Writes both counts of a node whose master entry is open. The caller has called willChange. */
   private setCounts(node: number, live: number, deleted: number): void {
-    const deletedAt = LIST_HEADER_BYTES + elementBytes(this.arena.u8[node >>> SEGMENT_SHIFT], this.base(node) + LIST_HEADER_BYTES);
+    const deletedAt =
+      LIST_HEADER_BYTES + elementBytes(this.arena.u8[node >>> SEGMENT_SHIFT], this.base(node) + LIST_HEADER_BYTES);
     // Write `deleted` first, because writing the first count can move it. Neither needs another block (invariant 3).
     if (deleted !== this.deleted) this.replaceInteger(node, deletedAt, deleted);
     if (live !== this.live) this.replaceInteger(node, LIST_HEADER_BYTES, live);

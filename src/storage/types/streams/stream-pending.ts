@@ -7,11 +7,11 @@
  * Words of a group's block (stream-group.ts) that belong to this file: GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED, GROUP_NACKS_F64.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { PendingByTime } from './pending-by-time.ts';
 import { PENDING_BYTES, PendingEntries } from './pending-entry.ts';
 import { IdOrder, type StreamId } from './stream-id.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 export const GROUP_PENDING = 8;
 /** The root of the tree by time, or 0 if the group has none. */

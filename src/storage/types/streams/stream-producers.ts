@@ -15,13 +15,13 @@
  * Invariant 2: no producer is without an id.
  */
 
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import type { StreamId } from './stream-id.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 /** The longest name of a producer and the longest id, in bytes. */
 export const MAX_PRODUCER_ID_BYTES = 0xfffffe;

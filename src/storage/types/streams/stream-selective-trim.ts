@@ -3,11 +3,11 @@
  * XADD and XTRIM with DELREF or ACKED.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { StreamId } from './stream-id.ts';
 import { StreamIdList } from './stream-id-list.ts';
 import { DELETED } from './stream-node.ts';
 import { type Streams, TRIM } from './stream-value.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const ZERO_ID = new StreamId();
 const MAX_ID = new StreamId();

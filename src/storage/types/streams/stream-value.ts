@@ -15,18 +15,18 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import type { SizeLimits } from '../size-limits.ts';
+import type { ValueKind } from '../value-kind.ts';
 import { StreamCursor } from './stream-cursor.ts';
 import { StreamGroups } from './stream-group.ts';
 import { IdOrder, StreamId } from './stream-id.ts';
 import { DELETED, type EntrySource, SAME_FIELDS, StreamNodes } from './stream-node.ts';
 import type { NodeEntries } from './stream-node-check.ts';
 import { StreamProducers } from './stream-producers.ts';
-import type { ValueKind } from '../value-kind.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const ROOT_BYTES = 80;
 export const STREAM_LAST_ID = 0;

@@ -74,7 +74,8 @@ export class ListedGroup extends MachineGroup {
   override async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     const startMs = performance.now();
     await super.until(what, () => {
-      for (const machine of this.machines) for (const [, id] of machine.log().matchAll(START_LINE)) this.recordGroup(id);
+      for (const machine of this.machines)
+        for (const [, id] of machine.log().matchAll(START_LINE)) this.recordGroup(id);
       return condition();
     });
     const seconds = (performance.now() - startMs) / 1000;

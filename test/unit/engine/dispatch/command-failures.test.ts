@@ -1,11 +1,11 @@
 /** Checks that exceptions that changed no data become error replies, and that long arguments produce clear errors. */
 import { afterEach, expect, test, vi } from 'vitest';
+import { withHandlers } from '../../../../src/engine/api/command.ts';
+import type { SessionHandler } from '../../../../src/engine/api/command-spec.ts';
 import { ServerEndedError } from '../../../../src/env/host.ts';
 import { Args, MAX_TEXT_BYTES } from '../../../../src/resp/args.ts';
 import { underAllLatches } from '../../../../src/server/threads/all-latches.ts';
 import { WorkerRig } from './worker-rig.ts';
-import type { SessionHandler } from '../../../../src/engine/api/command-spec.ts';
-import { withHandlers } from '../../../../src/engine/api/command.ts';
 
 const TOO_LONG = `-ERR argument is too long: only values can have more than ${MAX_TEXT_BYTES} bytes\r\n`;
 const LONG = Buffer.alloc(MAX_TEXT_BYTES + 1, 'x');

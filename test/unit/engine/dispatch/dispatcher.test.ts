@@ -1,13 +1,13 @@
 /** Tests commands that must wait, commands that are rejected under the latch, and forwarding between workers. */
 import { describe, expect, test } from 'vitest';
 import { Command } from '../../../../src/engine/api/command.ts';
+import type { CommandSpec } from '../../../../src/engine/api/command-spec.ts';
 import { ERR } from '../../../../src/engine/api/errors.ts';
+import { REACH } from '../../../../src/engine/api/spec/command-info.ts';
 import { SHARD_CHOICE } from '../../../../src/engine/api/spec/spec.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { PROCESS } from '../../../../src/storage/shard/shared-memory.ts';
 import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';
-import type { CommandSpec } from '../../../../src/engine/api/command-spec.ts';
-import { REACH } from '../../../../src/engine/api/spec/command-info.ts';
 
 const OK = '+OK\r\n';
 

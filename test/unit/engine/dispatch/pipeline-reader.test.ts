@@ -1,13 +1,13 @@
 /** Checks that parsing commands ahead of their execution changes neither the commands nor how they are handled. */
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { Args as OwnArgs } from '../../../../src/resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../../../src/resp/request-reader.ts';
 import { Prefetcher } from '../../../../src/storage/keyspace/prefetcher.ts';
 import { InProcess } from '../../commands/in-process.ts';
-import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const wordsOf = (args: Args): string[] => Array.from({ length: args.count }, (_, i) => args.text(i));
 const frame = (words: string[]): string =>

@@ -1,10 +1,10 @@
 /** Tests a second record sink beside the journals. Running its records in order as client commands must rebuild the same data. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import type { Operation } from '../../../../src/engine/api/records/operation.ts';
 import { RecordSink, type RecordWriter } from '../../../../src/engine/api/records/record-sink.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { InProcess, WITH_DEBUG } from '../../commands/in-process.ts';
-import type { Operation } from '../../../../src/engine/api/records/operation.ts';
 
 /** Keeps the records of each operation as one list. */
 class Collector extends RecordSink implements RecordWriter {

@@ -19,7 +19,12 @@ function maintain(rig: WorkerRig): void {
   const [{ access, executor, reply }] = rig.workers;
   const { ctx, time } = executor;
   const maintenance = new ShardMaintenance({
-    ...access, ctx, time, args: ctx.args, reply, uptimeMs: rig.uptimeMs,
+    ...access,
+    ctx,
+    time,
+    args: ctx.args,
+    reply,
+    uptimeMs: rig.uptimeMs,
     owns: () => true,
     isAbandoned: () => false,
   });

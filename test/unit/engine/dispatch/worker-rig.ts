@@ -5,9 +5,9 @@
 
 import { Counters } from '../../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
-import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { createRingMemory, RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
+import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { REDIS_VERSION } from '../../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../../src/engine/acl/acl-log.ts';
@@ -17,11 +17,11 @@ import { type ServerContext, Session } from '../../../../src/engine/api/session/
 import { SizeLogs } from '../../../../src/engine/api/session/size-logs.ts';
 import { threadUsers } from '../../../../src/engine/api/session/thread-users.ts';
 import { ANSWERED } from '../../../../src/engine/api/session/verdict.ts';
-import type { BlockedClients } from '../../../../src/engine/dispatch/waiting/blocked-clients.ts';
+import type { Watches } from '../../../../src/engine/dispatch/atomic/watches.ts';
 import { createWorker, type WorkerDeps } from '../../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
-import type { Watches } from '../../../../src/engine/dispatch/atomic/watches.ts';
+import type { BlockedClients } from '../../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import { createPubsubMemory, type PubsubMemory } from '../../../../src/engine/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
@@ -262,16 +262,19 @@ export class RigWorker {
     const bells = access.doorbells;
     const made = createWorker({
       commands: COMMANDS,
-        shared: rig.shared,
-        access,
-        interests,
-        journals,
-        clients,
-        users,
-        pushes,
-        scripting,
-        cleanup,
-      args: this.args, reply: this.reply, counters: counters.own(0), makeContext,
+      shared: rig.shared,
+      access,
+      interests,
+      journals,
+      clients,
+      users,
+      pushes,
+      scripting,
+      cleanup,
+      args: this.args,
+      reply: this.reply,
+      counters: counters.own(0),
+      makeContext,
       random32: () => rig.random32(),
       nowMs: () => rig.nowMs,
       monotonicMs: () => rig.nowMs,

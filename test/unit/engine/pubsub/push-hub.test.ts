@@ -230,7 +230,7 @@ describe('client-side caching over two workers', () => {
     ] as const) {
       hub.tracking.start(listener, { ...OPTIONS, noLoop: true });
       hub.reads.begin(listener, true);
-      hub.reads.note(0, HASH, key, 0, 3);
+      hub.reads.record(0, HASH, key, 0, 3);
     }
     expect([hubs[0].trackedKeys(), hubs[0].trackedItems(), hubs[0].trackingClients()]).toEqual([1, 2, 2]);
     hubs[1].changes.changed(0, 0, null, HASH, key, 0, 3, writer.record);
@@ -247,7 +247,7 @@ describe('client-side caching over two workers', () => {
     hubs[1].subscribe(target, TOPIC.channel, '__redis__:invalidate');
     const read = (): void => {
       hubs[0].reads.begin(reader, true);
-      hubs[0].reads.note(0, HASH, key, 0, 3);
+      hubs[0].reads.record(0, HASH, key, 0, 3);
       hubs[1].changes.changed(0, 0, null, HASH, key, 0, 3, -1);
       for (const hub of [...hubs, ...hubs]) hub.catchUp();
     };
@@ -283,7 +283,7 @@ describe('client-side caching over two workers', () => {
     hubs[1].tracking.start(reader, OPTIONS);
     hubs[1].reads.maxKeys = 1;
     hubs[1].reads.begin(reader, true);
-    for (const hash of [HASH, HASH + 1]) hubs[1].reads.note(0, hash, key, 0, 3);
+    for (const hash of [HASH, HASH + 1]) hubs[1].reads.record(0, hash, key, 0, 3);
     expect(hubs[1].reads.evict(0)).toBe(true);
     hubs[0].catchUp();
     expect(listener.take()).toEqual([]);
@@ -314,7 +314,7 @@ describe('client-side caching over two workers', () => {
     const listener = connect(0, 3);
     hubs[0].tracking.start(listener, OPTIONS);
     hubs[0].reads.begin(listener, true);
-    for (let i = 0; i < 5; i++) hubs[0].reads.note(0, i, Buffer.from(`k${i}`), 0, 2);
+    for (let i = 0; i < 5; i++) hubs[0].reads.record(0, i, Buffer.from(`k${i}`), 0, 2);
     hubs[0].reads.maxKeys = 2;
     while (hubs[0].reads.evict(0));
     hubs[0].catchUp();

@@ -10,8 +10,19 @@ function historyOf(seconds: readonly number[]): LoadHistory {
   const writer = new LoadHistory(history);
   for (const second of seconds) {
     const totals: Totals = {
-      timeMs: START_MS + second * 1000, commands: second * 7, memory: 1, resident: 2, clients: 3, latency: [],
-      hits: 0, misses: 0, errors: 0, evicted: 0, expired: 0, received: 0, sent: 0,
+      timeMs: START_MS + second * 1000,
+      commands: second * 7,
+      memory: 1,
+      resident: 2,
+      clients: 3,
+      latency: [],
+      hits: 0,
+      misses: 0,
+      errors: 0,
+      evicted: 0,
+      expired: 0,
+      received: 0,
+      sent: 0,
     };
     writer.add(totals);
   }

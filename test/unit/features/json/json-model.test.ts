@@ -23,8 +23,14 @@ const { value } = fc.letrec<{ value: Json }>((tie) => ({
   ),
 }));
 const step = fc.record({
-  command: fc.nat(), place: fc.nat(), value, text, name,
-  reach: fc.constantFrom('', '', '[*]', '..*'), from: fc.integer({ min: -4, max: 4 }), to: fc.nat(6),
+  command: fc.nat(),
+  place: fc.nat(),
+  value,
+  text,
+  name,
+  reach: fc.constantFrom('', '', '[*]', '..*'),
+  from: fc.integer({ min: -4, max: 4 }),
+  to: fc.nat(6),
 });
 type Step = typeof step extends fc.Arbitrary<infer Fields> ? Fields : never;
 

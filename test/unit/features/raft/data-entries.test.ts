@@ -253,8 +253,12 @@ describe('the replies of a batch', () => {
     for (const words of [['INCR', A], ['PING'], ['LLEN', A], ['SETNX', A, '1']]) run(...words);
     node.setMode(MODE.deposed);
     const bytes = waits.withoutLost({
-      bytes: reply.buf.subarray(0, reply.pos), start: 0, wrote: true, written: new Int32Array(),
-      positions: [0, node.journals[0].head()], ledgerEntries: executor.batch.replies!.copyOffsets(),
+      bytes: reply.buf.subarray(0, reply.pos),
+      start: 0,
+      wrote: true,
+      written: new Int32Array(),
+      positions: [0, node.journals[0].head()],
+      ledgerEntries: executor.batch.replies!.copyOffsets(),
     });
     expect(String(bytes).match(/^\S+/gm)).toEqual([':1', '-UNKNOWN', '+PONG', '-TRYAGAIN', '-TRYAGAIN']);
   });

@@ -72,7 +72,11 @@ export class DataRig {
     });
     return new Executor({
       interests: [],
-      ...access, ctx, commands: executor.commands, memory: executor.memory, journals: this.journals,
+      ...access,
+      ctx,
+      commands: executor.commands,
+      memory: executor.memory,
+      journals: this.journals,
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...this.rig.shared.hashKey),
       nowMs: () => this.rig.nowMs,

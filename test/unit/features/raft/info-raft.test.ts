@@ -12,8 +12,14 @@ import {
 
 const NOW_MS = 100_000;
 const SOUND = {
-  voters: [1, 2, 3], learners: [] as number[], leader: 2, term: 4, ageMs: 200, mode: MODE.following as number,
-  disk: 'ok' as RegionDescription['disk'], failedIndex: 0,
+  voters: [1, 2, 3],
+  learners: [] as number[],
+  leader: 2,
+  term: 4,
+  ageMs: 200,
+  mode: MODE.following as number,
+  disk: 'ok' as RegionDescription['disk'],
+  failedIndex: 0,
 };
 
 /** Returns INFO raft of node 1, whose region 0 is sound, and whose region 1 has these changes. */

@@ -10,7 +10,10 @@ function standingOf(changes: Partial<typeof CURRENT>, number = 0): string {
   const { voters, learners, leader, ageMs, mode } = { ...CURRENT, ...changes };
   const region = new RaftWords(createRaftMemory(2)).regions[number];
   const nodes = [...voters, ...learners].map((id) => ({
-    id, host: 'host', port: id, raftPort: id,
+    id,
+    host: 'host',
+    port: id,
+    raftPort: id,
     isVoter: voters.includes(id),
   }));
   region.description.write({ role: 'follower', disk: 'ok', members: { nodes }, failure: null, repairs: 0 });

@@ -15,7 +15,10 @@ function newFile() {
     warn: (text) => warnings.push(text),
   });
   return {
-    file, directory, temporary, warnings,
+    file,
+    directory,
+    temporary,
+    warnings,
     store: (revision: number) => file.store({ users: { revision, lines: [] }, configured: [] }),
     revision: () => readUsers(systemFiles, directory)?.users.revision,
   };

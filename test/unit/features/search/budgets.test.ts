@@ -286,7 +286,7 @@ test('a table of prefixes finds the owners that a plain search finds, and the ke
       const expected = [...owners.keys()].filter((owner) => owners[owner].some((prefix) => key.startsWith(prefix)));
       const buf = Buffer.from(`-${key}a`, 'latin1');
       expect(table.ownersOf(buf, 1, buf.length - 1).sort()).toEqual(expected);
-      keys.note(0, buf, 1, buf.length - 1, 0);
+      keys.record(0, buf, 1, buf.length - 1, 0);
       expect(keys.pending).toBe(Math.min(expected.length, 1));
       if (keys.pending > 0) keys.takeSome(() => null);
     }

@@ -30,7 +30,11 @@ const blobOf = (vector: number[]): Buffer => Buffer.from(Float32Array.from(vecto
 
 export function createIndex(isJson: boolean): string[] {
   const fields = {
-    title: 'TEXT NOSTEM', body: 'TEXT', tags: 'TAG INDEXMISSING', n: 'NUMERIC', place: 'GEO',
+    title: 'TEXT NOSTEM',
+    body: 'TEXT',
+    tags: 'TAG INDEXMISSING',
+    n: 'NUMERIC',
+    place: 'GEO',
     v: 'VECTOR FLAT 6 TYPE FLOAT32 DIM 3 DISTANCE_METRIC L2',
   };
   const schema = Object.entries(fields).map(([name, type]) => `${isJson ? `$.${name} AS ` : ''}${name} ${type}`);
@@ -43,9 +47,13 @@ function randomFields(random: SeededChoice, isJson: boolean): [string, unknown][
   // A long text is not split again when only other fields change.
   const padding = ' '.repeat(random.one([0, 0, 3000]));
   const fields = {
-    title: some(random, WORDS, 2).join(' '), body: some(random, WORDS, 6).join(', ') + padding, other: 'x',
-    tags: isJson ? tags : tags.join(','), n: random.chance(1 / 30) ? 'none' : random.between(0, 19),
-    place: `${random.between(0, 3)},0`, v: isJson ? vector : blobOf(vector),
+    title: some(random, WORDS, 2).join(' '),
+    body: some(random, WORDS, 6).join(', ') + padding,
+    other: 'x',
+    tags: isJson ? tags : tags.join(','),
+    n: random.chance(1 / 30) ? 'none' : random.between(0, 19),
+    place: `${random.between(0, 3)},0`,
+    v: isJson ? vector : blobOf(vector),
   };
   return Object.entries(fields).filter(([name]) => name === 'other' || random.between(0, 4) !== 0);
 }
@@ -106,8 +114,13 @@ export async function readDocuments(call: Call, isJson: boolean): Promise<Docume
     if (raw.n === 'none' || (raw.v !== undefined && raw.v.length !== 3)) continue;
     const words = (text = ''): string[] => text.split(/\W+/).filter((word) => word !== '' && word !== 'the');
     documents.push({
-      key, title: words(raw.title), body: words(raw.body), tags: raw.tags ?? null, vector: raw.v ?? null,
-      n: raw.n === undefined ? null : Number(raw.n), place: raw.place?.split(',').map(Number) ?? null,
+      key,
+      title: words(raw.title),
+      body: words(raw.body),
+      tags: raw.tags ?? null,
+      vector: raw.v ?? null,
+      n: raw.n === undefined ? null : Number(raw.n),
+      place: raw.place?.split(',').map(Number) ?? null,
     });
   }
   return documents;

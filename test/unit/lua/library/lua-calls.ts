@@ -17,8 +17,13 @@ import { errorOf } from '../../../../src/lua/runtime/protected-call.ts';
 import { LuaTable } from '../../../../src/lua/runtime/table.ts';
 
 const libraries = {
-  string: stringLibrary, table: tableLibrary, math: mathLibrary,
-  cjson: jsonLibrary, cmsgpack: msgpackLibrary, struct: structLibrary, bit: bitLibrary,
+  string: stringLibrary,
+  table: tableLibrary,
+  math: mathLibrary,
+  cjson: jsonLibrary,
+  cmsgpack: msgpackLibrary,
+  struct: structLibrary,
+  bit: bitLibrary,
 };
 const globals = LuaTable.of({ ...baseFunctions, ...libraries });
 for (const table of [globals, ...Object.values(libraries)]) table.isReadonly = true;

@@ -4,8 +4,8 @@ import { Arena, type ArenaMemory } from '../../../../native-free-shm/memory/aren
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
-import { takeTurns } from './arena-attach-turns.ts';
 import { BACK_WORD } from '../entry-fixture.ts';
+import { takeTurns } from './arena-attach-turns.ts';
 
 export interface AttachData {
   memory: ArenaMemory;

@@ -1,10 +1,10 @@
 /** The steps of both threads in arena-attach.test.ts: find what the other wrote last, remove it, write new keys. */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { BACK_WORD, newEntry } from '../entry-fixture.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 export const TURNS = 400;
 const KEYS_PER_TURN = 50;

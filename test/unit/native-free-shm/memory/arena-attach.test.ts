@@ -2,13 +2,13 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
+import { BACK_WORD, newEntry } from '../entry-fixture.ts';
 import type { AttachData } from './arena-attach-thread.ts';
 import { keysOf, TURNS, takeTurns } from './arena-attach-turns.ts';
-import { BACK_WORD, newEntry } from '../entry-fixture.ts';
 
 describe('an arena with two threads attached', () => {
   it('shows each thread the changes of the other one, also in segments that it has not used before', async () => {

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import type { CaptureSink } from '../../../../native-free-shm/snapshots/capture.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { BACK_WORD, newEntry, seeded } from '../entry-fixture.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const MIB = 2 ** 20;
 
@@ -43,7 +43,8 @@ class Undo implements CaptureSink {
   }
 
   rollBack(arena: Arena): void {
-    for (const [handle, bytes] of this.old) bytes.copy(arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
+    for (const [handle, bytes] of this.old)
+      bytes.copy(arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4);
     for (const { buf, at, bytes } of this.parts.reverse()) bytes.copy(buf, at);
     for (const handle of this.fresh) arena.releaseHeld(handle);
   }

@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 
 const ARENA_BYTES = 8 << 20;
 

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import {
   CopyOnWriteStore,
   createCopyOnWriteMemory,
   SnapshotView,
 } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const ENTRY_BYTES = 32;
 

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const MIB = 2 ** 20;
 // The sizes cover several size classes, a long block, and a block whose old bytes get their own buffer.

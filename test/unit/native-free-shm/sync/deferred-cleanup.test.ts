@@ -1,6 +1,11 @@
 /** Cleanup after closed clients runs in short slices, even while latches are busy. */
 import { expect, test } from 'vitest';
-import { type CleanupSteps, DeferredCleanup, latchFor, takeAll } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import {
+  type CleanupSteps,
+  DeferredCleanup,
+  latchFor,
+  takeAll,
+} from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
 

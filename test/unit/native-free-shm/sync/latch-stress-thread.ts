@@ -4,7 +4,13 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
-import { acquireAllOrBusy, enqueueAll, LATCH_WORDS, Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
+import {
+  acquireAllOrBusy,
+  enqueueAll,
+  LATCH_WORDS,
+  Latch,
+  releaseAll,
+} from '../../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
 
 export interface LatchJob {

@@ -1,6 +1,10 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../../native-free-shm/sync/shared-record-log.ts';
+import {
+  type LogRecord,
+  RECORD_LOG_WORDS,
+  SharedRecordLog,
+} from '../../../../native-free-shm/sync/shared-record-log.ts';
 
 const SET = 1;
 const DELETE = 2;

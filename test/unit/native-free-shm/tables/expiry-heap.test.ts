@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
-import { BACK_WORD, newEntry, seeded } from '../entry-fixture.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
+import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
+import { BACK_WORD, newEntry, seeded } from '../entry-fixture.ts';
 
 const MIB = 2 ** 20;
 const KEY = Buffer.from('key');

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { keyOf, newEntry, seeded } from '../entry-fixture.ts';
 
 const MIB = 2 ** 20;

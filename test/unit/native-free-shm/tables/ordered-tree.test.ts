@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { OrderedTree, type TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { seeded } from '../entry-fixture.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 const MIB = 2 ** 20;
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
 test('a walk returns every entry of a table of any size once', () => {
   const arena = new Arena(createArenaMemory(1 << 26));

@@ -21,10 +21,10 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0, stuckMs: 1000 };
   const connections = new NewConnections({
     settings,
-      clock: { ...systemClock, uptimeMs: () => pool.nowMs },
-      workers,
-      access: { process, heartbeats, owners },
-      counters: new Float64Array(8),
+    clock: { ...systemClock, uptimeMs: () => pool.nowMs },
+    workers,
+    access: { process, heartbeats, owners },
+    counters: new Float64Array(8),
     serving: () => serving,
     canMove: () => true,
     movableClients: () => pool.movable,

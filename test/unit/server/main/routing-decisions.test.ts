@@ -111,8 +111,8 @@ describe('serving workers', () => {
 test("a connection gets a home worker after it has mostly used that worker's shards for a while", () => {
   const traffic = new ClientTraffic();
   const estimates = [80, 80, 80, 80, 60, 80].map((share) => {
-    traffic.note(0, 100 - share);
-    traffic.note(2, share);
+    traffic.record(0, 100 - share);
+    traffic.record(2, share);
     return traffic.estimateHome();
   });
   expect(estimates).toEqual([NO_HOME, NO_HOME, NO_HOME, 2, NO_HOME, NO_HOME]);

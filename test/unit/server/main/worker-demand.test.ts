@@ -8,7 +8,7 @@ import { WorkerDemand } from '../../../../src/server/main/worker-demand.ts';
 function countsFor(needs: number[]): number[] {
   const demand = new WorkerDemand();
   return needs.map((needed, second) => {
-    demand.note(needed, second * 1000, 3000);
+    demand.record(needed, second * 1000, 3000);
     return demand.count;
   });
 }
@@ -23,10 +23,10 @@ test('a load that returns within the period keeps its workers', () => {
 
 test('a need above a lowered limit does not come back', () => {
   const demand = new WorkerDemand();
-  demand.note(8, 0, 3000);
-  demand.note(6, 1000, 3000);
+  demand.record(8, 0, 3000);
+  demand.record(6, 1000, 3000);
   demand.limitTo(2);
-  demand.note(1, 3000, 3000);
+  demand.record(1, 3000, 3000);
   expect(demand.count).toBe(2);
 });
 
@@ -36,8 +36,14 @@ function growthWith(connections: number, inService: number, limit: number): numb
   let nowMs = 0;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    owners, counters: new Float64Array(100), uptimeMs: () => nowMs, coreUse: () => ({ idle: 0, own: 1 }),
-    openConnections: () => connections, workerLimit: () => limit, isStuck: () => false, send() {},
+    owners,
+    counters: new Float64Array(100),
+    uptimeMs: () => nowMs,
+    coreUse: () => ({ idle: 0, own: 1 }),
+    openConnections: () => connections,
+    workerLimit: () => limit,
+    isStuck: () => false,
+    send() {},
   });
   router.canMove = true;
   const asked = new Set<number>();
@@ -72,9 +78,14 @@ function mostServing(cores: number, busyRounds: number): number {
   const isBusy = (): boolean => round % 10 < busyRounds;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    owners: { inService: 2 }, counters: new Float64Array(100), uptimeMs: () => round * 100,
+    owners: { inService: 2 },
+    counters: new Float64Array(100),
+    uptimeMs: () => round * 100,
     coreUse: () => (isBusy() ? { idle: cores - 1.6, own: 1 } : { idle: cores, own: 0 }),
-    openConnections: () => 50, workerLimit: () => 2, isStuck: () => false, send() {},
+    openConnections: () => 50,
+    workerLimit: () => 2,
+    isStuck: () => false,
+    send() {},
   });
   router.canMove = true;
   let most = 0;

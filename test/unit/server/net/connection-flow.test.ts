@@ -5,10 +5,10 @@ import type { ServerContext } from '../../../../src/engine/api/session/session.t
 import { Session } from '../../../../src/engine/api/session/session.ts';
 import { ANSWERED, PARKED } from '../../../../src/engine/api/session/verdict.ts';
 import type { BlockedCommand } from '../../../../src/engine/api/session/waiting.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import type { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import {
   type ClientInfo,

@@ -10,7 +10,11 @@ function ends(inProcess: InProcess): boolean {
   const { access, server } = inProcess;
   let hasEnded = false;
   endIfIdle({
-    access, server, cleanup: server.cleanup, pushes: server.pushes, counters: server.ownCounters,
+    access,
+    server,
+    cleanup: server.cleanup,
+    pushes: server.pushes,
+    counters: server.ownCounters,
     dispatcher: inProcess.parts().dispatcher,
     start: { worker: 0, thread: FIRST_WORKER },
     clientRecords: { countOf: () => 0 },
@@ -27,7 +31,7 @@ function ends(inProcess: InProcess): boolean {
 
 test('a worker does not end before the pages of its copies of old values are back in the pool', () => {
   const server = new InProcess({ journalled: false });
-  const { cleanup, pasts } = server.server;
+  const { cleanup, readViews } = server.server;
   const [{ arena }] = server.access.spaces;
   const reader = server.connect();
   server.run('RPUSH', 'list', 'old');
@@ -38,7 +42,7 @@ test('a worker does not end before the pages of its copies of old values are bac
   while (!cleanup.isDone) cleanup.work();
   const { usedBytes } = arena.pool.sizes();
   expect(ends(server)).toBe(false);
-  pasts.sweep();
+  readViews.sweep();
   expect(arena.pool.sizes().usedBytes).toBeLessThan(usedBytes);
   expect(ends(server)).toBe(true);
 });

@@ -1,14 +1,13 @@
 /** Compares a server whose blocks all move with one that gets the same commands and moves nothing. */
 import { expect, test } from 'vitest';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
+import { MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
 import { VersionView } from '../../../../native-free-shm/snapshots/block-versions.ts';
 import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { SnapshotView } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
-import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
-import { MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
-import { EXACT_DIALECT } from '../../../../src/storage/keyspace/rdb/dialects.ts';
 import {
   TYPE_HASH,
   TYPE_LIST,
@@ -17,6 +16,7 @@ import {
   TYPE_STREAM,
 } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
+import { EXACT_DIALECT } from '../../../../src/storage/keyspace/rdb/dialects.ts';
 import { RdbValueWriter } from '../../../../src/storage/keyspace/rdb/rdb-value-writer.ts';
 import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts';
 import { SET_ENCODING } from '../../../../src/storage/types/sets/set-value.ts';

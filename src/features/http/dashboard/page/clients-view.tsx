@@ -14,8 +14,12 @@ type Client = Readonly<Record<string, string>>;
 const EVERY_MS = 5000;
 const SHOWN = 100;
 const FLAG_NAMES = Object.entries({
-  S: 'replica', M: 'master', P: 'subscriber',
-  O: 'monitor', b: 'blocked', x: 'in MULTI',
+  S: 'replica',
+  M: 'master',
+  P: 'subscriber',
+  O: 'monitor',
+  b: 'blocked',
+  x: 'in MULTI',
 });
 /** The columns by which the table can be sorted. */
 const NUMBERS = [

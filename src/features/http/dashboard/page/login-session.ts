@@ -1,6 +1,7 @@
 /** The state that lasts from signing in to signing out, also while other views are shown. */
-import { BigKeySearch } from './hot-spots/big-key-search.ts';
+
 import { ConsoleLog } from './console/console-log.ts';
+import { BigKeySearch } from './hot-spots/big-key-search.ts';
 import { KeyList } from './keys/key-list.ts';
 import { LiveStats } from './live-stats.ts';
 import { type LoginError, ServerApi } from './server-api.ts';

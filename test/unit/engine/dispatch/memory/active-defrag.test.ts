@@ -21,7 +21,9 @@ class Rig {
     const server = (this.server = new InProcess({ shards: 2, journalled: false, settings: all }));
     let uptimeMs = 0;
     this.defrag = new ActiveDefrag({
-      access: server.access, settings: server.settings, counters: server.server.ownCounters,
+      access: server.access,
+      settings: server.settings,
+      counters: server.server.ownCounters,
       owns: () => this.isOwner,
       isLoading: () => false,
       uptimeMs: () => (uptimeMs += 0.2),

@@ -14,8 +14,22 @@ import {
 
 function snapshot(seconds: number, info: string[], stats: Partial<Stats> = {}): ServerSnapshot {
   const empty = {
-    runId: 'a', latency: [], shards: [], workers: [], ownCommands: {}, memory: 0, resident: 0, clients: 0,
-    commands: 0, hits: 0, misses: 0, errors: 0, evicted: 0, expired: 0, received: 0, sent: 0,
+    runId: 'a',
+    latency: [],
+    shards: [],
+    workers: [],
+    ownCommands: {},
+    memory: 0,
+    resident: 0,
+    clients: 0,
+    commands: 0,
+    hits: 0,
+    misses: 0,
+    errors: 0,
+    evicted: 0,
+    expired: 0,
+    received: 0,
+    sent: 0,
   };
   return { timeMs: seconds * 1000, ...empty, ...stats, info: new InfoFields(info.join('\r\n')) };
 }

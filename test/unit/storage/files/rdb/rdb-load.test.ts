@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../../src/storage/files/damage.ts';
 import { RdbFileWriter } from '../../../../../src/storage/files/rdb/rdb-file-writer.ts';
 import { checkShares, type ShareSum, UNSUMMED } from '../../../../../src/storage/files/rdb/rdb-input.ts';
-import { type RdbLoaded, type RdbLoadDeps, rdbLoadSteps } from '../../../../../src/storage/files/rdb/rdb-load.ts';
+import { type RdbLoadDeps, type RdbLoaded, rdbLoadSteps } from '../../../../../src/storage/files/rdb/rdb-load.ts';
 import { RdbOutput } from '../../../../../src/storage/files/rdb/rdb-output.ts';
 import { surveyRdb } from '../../../../../src/storage/files/rdb/rdb-survey.ts';
 import { skipRdbValue } from '../../../../../src/storage/keyspace/data-type-table.ts';

@@ -59,8 +59,16 @@ function empty(): number {
 function load(bytes: Buffer, pieceBytes: number): void {
   const pipe = new BroadcastPipe(createPipeMemory(1, 256));
   const steps = loadSteps(new RdbPipeReader(pipe, 0, { part: 0, of: 1 }, () => {}), {
-    files: new MemoryFiles(), spaces, shardOfSlot, latches, hasher: spaces[0].hasher, owns: () => true,
-    nowMs: 0, clockMs: server.nowMs, library() {}, progress() {},
+    files: new MemoryFiles(),
+    spaces,
+    shardOfSlot,
+    latches,
+    hasher: spaces[0].hasher,
+    owns: () => true,
+    nowMs: 0,
+    clockMs: server.nowMs,
+    library() {},
+    progress() {},
   });
   for (let at = 0, step = steps.next(); !step.done; step = steps.next()) {
     if (step.value === WAITS) at += pipe.write(bytes.subarray(0, at + pieceBytes), at);

@@ -1,11 +1,11 @@
 /** Tests the RDB encodings of hashes: values round-trip, other servers' encodings load, and corrupt data leaks no memory. */
 import { describe, expect, it } from 'vitest';
+import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { readRdbHash } from '../../../../../src/storage/keyspace/rdb/rdb-hash-reader.ts';
 import { RDB_TYPE } from '../../../../../src/storage/keyspace/rdb/rdb-types.ts';
 import { DamagedRdbError, RdbReader } from '../../../../../src/storage/types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../../../../../src/storage/types/encodings/rdb-writer.ts';
 import { InProcess } from '../../../commands/in-process.ts';
-import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 
 const ignore = (): void => {};
 

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { isSoundCompactList } from '../../../../../src/storage/types/encodings/compact-element.ts';
 import { CompactList } from '../../../../../src/storage/types/encodings/compact-list.ts';
 import { LIST_NODE, ListNodes } from '../../../../../src/storage/types/lists/list-nodes.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 
 const KINDS = [
   (arena: Arena) => new CompactList(arena),

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { IntSet, isSoundIntSet } from '../../../../../src/storage/types/encodings/int-set.ts';
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 
 const number = fc.oneof(
   fc.bigInt({ min: -40n, max: 40n }),

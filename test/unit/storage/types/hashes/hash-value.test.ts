@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
+import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { HASH_ENCODING, Hashes } from '../../../../../src/storage/types/hashes/hash-value.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
 

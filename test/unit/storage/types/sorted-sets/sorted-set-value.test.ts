@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
-import { compareViews, LexRange, ScoreRange } from '../../../../../src/storage/types/sorted-sets/score-range.ts';
+import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
+import { compareViews, LexRange, ScoreRange } from '../../../../../src/storage/types/sorted-sets/score-range.ts';
 import { ADD_FLAG, ADD_RESULT, SortedSets } from '../../../../../src/storage/types/sorted-sets/sorted-set-value.ts';
 
 type Element = [member: string, score: number];

@@ -1,16 +1,21 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
+import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
+import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { Args } from '../../../../../src/resp/args.ts';
 import type { ElementReader } from '../../../../../src/storage/types/encodings/element-reader.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
 import { ID_FORM, StreamId } from '../../../../../src/storage/types/streams/stream-id.ts';
 import { NodeEntries } from '../../../../../src/storage/types/streams/stream-node-check.ts';
 import { radixNodes } from '../../../../../src/storage/types/streams/stream-radix-nodes.ts';
-import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID, Streams, TRIM } from '../../../../../src/storage/types/streams/stream-value.ts';
-import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
+import {
+  STREAM_LAST_ID,
+  STREAM_MAX_DELETED_ID,
+  Streams,
+  TRIM,
+} from '../../../../../src/storage/types/streams/stream-value.ts';
 
 type Entry = readonly [id: bigint, words: readonly string[]];
 

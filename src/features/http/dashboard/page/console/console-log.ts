@@ -1,9 +1,10 @@
 /** The console's lines and their answers. They last until the user signs out, and are stored nowhere. */
+
+import { Observable } from '../observable.ts';
+import type { Command, ServerApi } from '../server-api.ts';
 import { type CommandHelp, readCommandHelp } from './command-help.ts';
 import { wordsOf } from './command-line.ts';
-import { Observable } from '../observable.ts';
 import { replyText } from './reply-text.ts';
-import type { Command, ServerApi } from '../server-api.ts';
 
 const KEPT_ENTRIES = 200;
 /** Each line has a session of its own, so these would have no effect, or no end. */

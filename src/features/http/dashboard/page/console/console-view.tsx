@@ -1,9 +1,9 @@
 /** A terminal-style console: Tab completes, and the arrow keys recall earlier lines. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
+import { useObserved } from '../observable.ts';
 import { type CommandHelp, completionsOf, helpFor } from './command-help.ts';
 import type { ConsoleEntry, ConsoleLog } from './console-log.ts';
-import { useObserved } from '../observable.ts';
 
 const SHOWN_COMPLETIONS = 8;
 /** These commands cannot be undone, so they need a confirmation. */

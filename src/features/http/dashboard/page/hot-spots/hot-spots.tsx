@@ -1,7 +1,8 @@
 /** The view of the largest costs: keys by time and traffic, keys by memory, and slow commands. */
+
+import type { Session } from '../login-session.ts';
 import { BigKeysCard } from './big-keys-card.tsx';
 import { HotKeysCard } from './hot-keys-card.tsx';
-import type { Session } from '../login-session.ts';
 import { SlowCommandsCard } from './slow-commands-card.tsx';
 
 /** Shows three cards. The search for big keys belongs to the session, so it goes on while other views are shown. */

@@ -1,8 +1,8 @@
 /** The dialog that creates a key with its first value. */
 import type { Action, ActionField } from '../action-dialog.tsx';
 import { type Bytes, bytesOfText } from '../byte-string.ts';
-import { writeIf } from './checked-write.ts';
 import type { Command, ServerApi } from '../server-api.ts';
+import { writeIf } from './checked-write.ts';
 
 interface NewValue {
   readonly fields: readonly ActionField[];

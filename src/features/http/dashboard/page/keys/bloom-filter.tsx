@@ -4,8 +4,8 @@ import { bytesOfText } from '../byte-string.ts';
 import { Fact } from '../card-parts.tsx';
 import { Refusal } from '../refusal.tsx';
 import { pairsOf, type Reply } from '../server-api.ts';
-import type { ShownKey } from './shown-key.ts';
 import { shortBytes, wholeNumber } from '../units.ts';
+import type { ShownKey } from './shown-key.ts';
 
 function shownFact(name: string, value: Reply): string {
   if (value === null) return 'does not grow';

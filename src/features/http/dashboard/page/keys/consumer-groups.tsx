@@ -4,8 +4,8 @@ import { type Bytes, shownBytes } from '../byte-string.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import { type Command, pairsOf, type Reply } from '../server-api.ts';
-import type { ShownKey } from './shown-key.ts';
 import { shortDuration, wholeNumber } from '../units.ts';
+import type { ShownKey } from './shown-key.ts';
 
 const EVERY_MS = 3000;
 const SHOWN = 100;

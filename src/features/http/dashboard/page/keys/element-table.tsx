@@ -3,8 +3,8 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';
 import { type Bytes, beginningOf, bytesOfText, isEditable, isText, shownBytes, textOfBytes } from '../byte-string.ts';
 import { Refusal } from '../refusal.tsx';
-import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
 import { wholeNumber } from '../units.ts';
+import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
 import type { ValueKind, ValuePage, ValueRow } from './value-kinds.ts';
 
 const PAGE_ELEMENTS = 100;

@@ -3,8 +3,8 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';
 import { type Bytes, bytesOfText, textOfBytes } from '../byte-string.ts';
 import { Refusal } from '../refusal.tsx';
-import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
 import { shortBytes } from '../units.ts';
+import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
 
 const SHOWN_BYTES = 262_144;
 const WHOLE = '.';

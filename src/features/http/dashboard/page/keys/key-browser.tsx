@@ -1,18 +1,18 @@
 /** Shows the keys of a database on the left and the selected value on the right. A narrow screen shows only one of the two. */
 import { useEffect, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
-import { addKey } from './add-key.ts';
 import type { Bytes } from '../byte-string.ts';
-import { KeyDetails } from './key-details.tsx';
 import { KeyLink } from '../key-link.tsx';
-import type { KeyFilter, KeyList, KeyListState } from './key-list.ts';
-import { KeyTree } from './key-tree.tsx';
 import type { Session } from '../login-session.ts';
 import { useObserved } from '../observable.ts';
 import { Refusal } from '../refusal.tsx';
 import { shortDuration, wholeNumber } from '../units.ts';
-import { VALUE_KINDS } from './value-kinds.ts';
 import { addressOf, type Route } from '../view-route.ts';
+import { addKey } from './add-key.ts';
+import { KeyDetails } from './key-details.tsx';
+import type { KeyFilter, KeyList, KeyListState } from './key-list.ts';
+import { KeyTree } from './key-tree.tsx';
+import { VALUE_KINDS } from './value-kinds.ts';
 
 const TYPES = ['string', ...Object.keys(VALUE_KINDS), 'ReJSON-RL'];
 const TYPING_PAUSE_MS = 250;

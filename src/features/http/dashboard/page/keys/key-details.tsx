@@ -1,18 +1,18 @@
 /** Shows the type, TTL and value of one key. */
 import { useCallback, useEffect, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
-import { BloomFilter } from './bloom-filter.tsx';
 import { type Bytes, shownBytes } from '../byte-string.ts';
+import { Refusal } from '../refusal.tsx';
+import type { Answer, ServerApi } from '../server-api.ts';
+import { shortBytes, shortDuration } from '../units.ts';
+import { addressOf } from '../view-route.ts';
+import { BloomFilter } from './bloom-filter.tsx';
 import { ConsumerGroups } from './consumer-groups.tsx';
 import { ElementTable } from './element-table.tsx';
 import { JsonDocument } from './json-document.tsx';
-import { Refusal } from '../refusal.tsx';
-import type { Answer, ServerApi } from '../server-api.ts';
 import type { ShownKey } from './shown-key.ts';
 import { StringValue } from './string-value.tsx';
-import { shortBytes, shortDuration } from '../units.ts';
 import { VALUE_KINDS } from './value-kinds.ts';
-import { addressOf } from '../view-route.ts';
 
 interface KeyFacts {
   readonly type: string;

@@ -2,12 +2,12 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { type Bytes, shownBytes, textOfBytes } from '../byte-string.ts';
 import { KeyLink } from '../key-link.tsx';
-import { type KeyFilter, scanCommand } from './key-list.ts';
 import { Observable, useObserved } from '../observable.ts';
-import { levelOf, patternOf } from './prefix-tree.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
 import { percent, wholeNumber } from '../units.ts';
+import { type KeyFilter, scanCommand } from './key-list.ts';
+import { levelOf, patternOf } from './prefix-tree.ts';
 
 const KEYS_PER_STEP = 1000;
 /** One round ends when it has found this many more names, or after this many steps. */

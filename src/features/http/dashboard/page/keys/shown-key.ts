@@ -1,8 +1,8 @@
 /** The key whose value is on the screen: what the views of values need, and how they change it. */
 import type { Action } from '../action-dialog.tsx';
 import type { Bytes } from '../byte-string.ts';
-import { writeIf } from './checked-write.ts';
 import type { Command, ServerApi } from '../server-api.ts';
+import { writeIf } from './checked-write.ts';
 
 export interface ShownKey {
   readonly api: ServerApi;

@@ -3,8 +3,8 @@ import { useEffect, useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';
 import { type Bytes, beginningOf, bytesOfText, isEditable, isText, textOfBytes } from '../byte-string.ts';
 import { Refusal } from '../refusal.tsx';
-import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
 import { shortBytes } from '../units.ts';
+import { type ShownKey, saveUnlessChanged } from './shown-key.ts';
 
 const SHOWN_BYTES = 65_536;
 const SHOWN_HEX_BYTES = 4096;

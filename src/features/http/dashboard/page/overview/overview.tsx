@@ -1,19 +1,19 @@
 /** The first view, which shows the health and activity of the server. */
 import { useState } from 'preact/hooks';
 import type { Sample } from '../../load-sample.ts';
+import type { LiveStats } from '../live-stats.ts';
+import { useObserved } from '../observable.ts';
+import { RANGES, type Range } from '../sample-history.ts';
+import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
+import { percent, shortBytes, shortMicros, shortNumber } from '../units.ts';
 import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';
 import { ErrorsCard } from './errors-card.tsx';
-import type { LiveStats } from '../live-stats.ts';
 import { MemoryCard } from './memory-card.tsx';
 import { MemoryRules } from './memory-rules.tsx';
-import { useObserved } from '../observable.ts';
 import { PersistenceCard } from './persistence-card.tsx';
-import { RANGES, type Range } from '../sample-history.ts';
-import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
 import { ShardTable, WorkerTable } from './shard-table.tsx';
 import { TimeChart } from './time-chart.tsx';
-import { percent, shortBytes, shortMicros, shortNumber } from '../units.ts';
 
 const COMMANDS: Line[] = [{ measure: 'commands', label: 'per second', color: 'blue' }];
 const LATENCY: Line[] = [

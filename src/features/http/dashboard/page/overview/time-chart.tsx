@@ -2,8 +2,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import type { Sample } from '../../load-sample.ts';
-import { type ChartForm, chartOptions, clockTime, columnsOf, sizeOf } from './chart-options.ts';
 import { onThemeChange } from '../theme-choice.tsx';
+import { type ChartForm, chartOptions, clockTime, columnsOf, sizeOf } from './chart-options.ts';
 
 interface TimeChartProps extends ChartForm {
   readonly title: string;

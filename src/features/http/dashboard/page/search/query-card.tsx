@@ -4,9 +4,9 @@ import { beginningOf, bytesOfText, shownBytes } from '../byte-string.ts';
 import { wordsOf } from '../console/command-line.ts';
 import { KeyLink } from '../key-link.tsx';
 import { Refusal } from '../refusal.tsx';
-import { commandOf, type IndexInfo, PAGE_ROWS, type Question, type ResultPage, resultPageOf } from './search-model.ts';
 import { type Login, type Reply, ServerApi } from '../server-api.ts';
 import { wholeNumber } from '../units.ts';
+import { commandOf, type IndexInfo, PAGE_ROWS, type Question, type ResultPage, resultPageOf } from './search-model.ts';
 
 const SHOWN_BYTES = 200;
 

@@ -3,13 +3,13 @@ import { useEffect, useState } from 'preact/hooks';
 import { type Bytes, shownBytes } from '../byte-string.ts';
 import { Fact } from '../card-parts.tsx';
 import { usePolled } from '../polled-answer.ts';
-import { QueryCard } from './query-card.tsx';
 import { Refusal } from '../refusal.tsx';
-import { type IndexField, type IndexInfo, indexInfoOf } from './search-model.ts';
 import type { ServerApi } from '../server-api.ts';
 import { InfoFields } from '../server-snapshot.ts';
 import { shortBytes, wholeNumber } from '../units.ts';
 import { addressOf } from '../view-route.ts';
+import { QueryCard } from './query-card.tsx';
+import { type IndexField, type IndexInfo, indexInfoOf } from './search-model.ts';
 
 const EVERY_MS = 5000;
 

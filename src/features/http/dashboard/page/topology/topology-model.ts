@@ -71,7 +71,9 @@ export function replicationTopology(info: InfoFields, host: string): Topology {
   const isReplica = info.text('role') === 'slave';
   const root: TopologyNode = isReplica
     ? {
-        address: `${info.text('master_host')}:${info.text('master_port')}`, role: 'master', facts: [],
+        address: `${info.text('master_host')}:${info.text('master_port')}`,
+        role: 'master',
+        facts: [],
         copies: [{ ...self, role: 'replica', ...linkState(info, facts) }],
       }
     : { ...self, role: 'master', facts };

@@ -4,6 +4,7 @@ import { useObserved } from '../observable.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
+import { wholeNumber } from '../units.ts';
 import {
   clusterTopology,
   raftTopology,
@@ -14,7 +15,6 @@ import {
   type TopologyGroup,
   type TopologyNode,
 } from './topology-model.ts';
-import { wholeNumber } from '../units.ts';
 
 const COLOURS = ['blue', 'violet', 'green', 'orange', 'middle'];
 const SHOWN_RANGES = 3;
