@@ -47,7 +47,7 @@ test('no link points to a source, which the package does not have: name its path
 
 test('the pages of the package link only to files of the package: name any other by its path', () => {
   const { files } = JSON.parse(read('package.json')) as { files: string[] };
-  const shipped = new Set(files.flatMap(find));
+  const shipped = new Set(files.flatMap((pattern) => find(join('.', pattern))));
   expect(shipped).toContain('README.md');
   const isRight = (path: string, document: string): boolean =>
     !shipped.has(document) || shipped.has(join(dirname(document), path));
