@@ -62,7 +62,6 @@ import { PinnedBlocks } from './pinned-blocks.ts';
 import {
   CLASS_BLOCKS,
   CLASS_BYTES,
-  CLASS_COUNT,
   CLASS_GRANULES,
   CLASS_OF,
   MAX_SMALL_BYTES,
