@@ -3,12 +3,15 @@ import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
 
 /**
- * Tests of parts, which share their processes. Those that start programs are left out: a process that has reserved as much memory as these
- * tests do cannot fork. test/tidy checks that no other one does.
+ * Tests of parts, which share their processes. Those that start programs are left out: a process that has reserved as
+ * much memory as these tests do cannot fork. test/tidy checks that no other one does.
  */
 const PARTS = 'test/{tidy,unit}/**/!(*stock*|closed-servers|embedded-server).test.ts';
 
-/** Tests of parts that take more than a few seconds each. They would double the time of `npm test`, so `.ci/run` has them. */
+/**
+ * Tests of parts that take more than a few seconds each. They would double the time of `npm test`, so `.ci/run` has
+ * them.
+ */
 const LARGE_PARTS = [
   'test/unit/commands/{bitfield,damaged-payloads,hash-field-expiry,keys-scan,large-data,list-move-many,repeated-draws}.test.ts',
   'test/unit/commands/{stream-groups,stream-references,string-pairs}.test.ts',
@@ -31,7 +34,10 @@ const QUICK = [
   'test/e2e/http/rest-commands.test.ts',
 ];
 
-/** Tests with servers that `.ci/run` adds: some of each kind, chosen for what they cover in their time. `.ci/full` runs the others, too. */
+/**
+ * Tests with servers that `.ci/run` adds: some of each kind, chosen for what they cover in their time. `.ci/full` runs
+ * the others, too.
+ */
 const BEFORE_MERGE = [
   'test/compat/{command-metadata,newer-metadata,newer-reports,newer-scripts,old-files}.test.ts',
   'test/compat/{peer-files,replay-digests,script-numbers,script-replies,single-server,states-go-round}.test.ts',
@@ -76,7 +82,10 @@ const TOOLCHAINS = 'test/e2e/toolchains/*.test.ts';
 /** Fault runs need a rate of operations, so CI does not run them beside other tests. */
 const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
 
-/** These test the checkers and not the server: each plants a fault that must be found. test/tidy keeps their texts up to date. */
+/**
+ * These test the checkers and not the server: each plants a fault that must be found. test/tidy keeps their texts up to
+ * date.
+ */
 const PLANTS =
   'test/e2e/faults/planted-{blocking,move,raft,record,retirement,rights,script,transaction}-faults.test.ts';
 
@@ -87,10 +96,12 @@ const ATTACKS = 'test/e2e/soak/attacks.test.ts';
 const TALLY = 'test/e2e/crash/tally-total.ts';
 
 const common = {
-  // Vite's module runner wraps every binding access and makes hot code about twice as slow; nothing is mocked by its loader
+  // Vite's module runner wraps every binding access and makes hot code about twice as slow; nothing is mocked by its
+  // loader
   experimental: { viteModuleRunner: false, nodeLoader: false },
   env: {
-    // Once glibc has freed a large block it serves such blocks from its heap and zeroes them, which costs each in-process server 10 ms.
+    // Once glibc has freed a large block it serves such blocks from its heap and zeroes them, which costs each
+    // in-process server 10 ms.
     GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576',
     // Without it the process of each test file strips the types of all modules again.
     NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/tests-code'),
@@ -101,7 +112,8 @@ const common = {
   // A failure in CI is often known only by its message.
   chaiConfig: { truncateThreshold: 1500 },
   pool: 'forks' as const,
-  // some tests only wait: with two at a time on two cores a fifth of the time nobody has anything to do, with three a tenth and more
+  // some tests only wait: with two at a time on two cores a fifth of the time nobody has anything to do, with three a
+  // tenth and more
   maxWorkers: 4,
   // these end a test that hangs; a busy machine must not reach them
   testTimeout: 240_000,
@@ -117,8 +129,8 @@ const withOwnPackages = (build: string) => ({
   ...withServers,
   globalSetup: [...withServers.globalSetup, 'test/support/own-packages.ts', `test/support/${build}.ts`],
 });
-// The files of these projects share the modules of their processes. The features are declared first, or their settings would exist or not
-// depending on the order of the files.
+// The files of these projects share the modules of their processes. The features are declared first, or their settings
+// would exist or not depending on the order of the files.
 const inProcess = {
   ...common,
   isolate: false,

@@ -1,6 +1,7 @@
 /**
- * A reporter of vitest for CI. The timeout of a test cannot fire while the test blocks its thread, so the run would go on until it is
- * killed, and leave no report. This appends the name of such a file to the file that FAILURES_FILE names, and ends the run.
+ * A reporter of vitest for CI. The timeout of a test cannot fire while the test blocks its thread, so the run would go
+ * on until it is killed, and leave no report. This appends the name of such a file to the file that FAILURES_FILE
+ * names, and ends the run.
  */
 import { appendFileSync } from 'node:fs';
 import type { Reporter, TestCase, TestModule } from 'vitest/node';

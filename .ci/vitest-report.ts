@@ -1,7 +1,8 @@
 /**
- * Reads a JSON report of vitest for CI: `node .ci/vitest-report.ts FILE EXIT-STATUS DIRECTORY`. Appends to three files in DIRECTORY: the
- * numbers of passed, failed and skipped tests to `counts`, the failed tests to `failures`, and the seconds of each test file to `files`.
- * A skipped test counts as failed, because CI installs all that a test can need. Only the outside data may be missing.
+ * Reads a JSON report of vitest for CI: `node .ci/vitest-report.ts FILE EXIT-STATUS DIRECTORY`. Appends to three files
+ * in DIRECTORY: the numbers of passed, failed and skipped tests to `counts`, the failed tests to `failures`, and the
+ * seconds of each test file to `files`. A skipped test counts as failed, because CI installs all that a test can need.
+ * Only the outside data may be missing.
  */
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';

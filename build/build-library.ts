@@ -115,8 +115,9 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
 }
 
 /**
- * Returns the two files that package.json names for an export. Runtimes and bundlers disagree about what `import` makes of a CommonJS module
- * with a default export, so it is spelled out. If a subpath has a default export, `require` returns that with the others as its properties.
+ * Returns the two files that package.json names for an export. Runtimes and bundlers disagree about what `import` makes
+ * of a CommonJS module with a default export, so it is spelled out. If a subpath has a default export, `require`
+ * returns that with the others as its properties.
  */
 function outerFiles({ fileName, exports }: OutputChunk): BuiltFile[] {
   const name = fileName.slice(0, -`${INNER}.cjs`.length);

@@ -1,6 +1,7 @@
 /**
  * The type declarations of the package, in dist/types: those of src/embedded/package-entry.ts and of the subpaths, and
- * of all that they import. An export that is not meant for users has the tag `@internal`, if it names the server's types.
+ * of all that they import. An export that is not meant for users has the tag `@internal`, if it names the server's
+ * types.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';

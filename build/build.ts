@@ -1,8 +1,10 @@
 /**
- * The server in a few dozen files instead of hundreds: each thread loads most of its modules, one by one, and that is most of what a start costs.
+ * The server in a few dozen files instead of hundreds: each thread loads most of its modules, one by one, and that is
+ * most of what a start costs.
  *
- * `npm run build` writes it into dist/, which the package ships; `npm start` and the tests use a bundle that is made the same way
- * (cached-build.ts). Modules keep their place relative to each other: a thread's entry is found from the chunk that starts it.
+ * `npm run build` writes it into dist/, which the package ships; `npm start` and the tests use a bundle that is made
+ * the same way (cached-build.ts). Modules keep their place relative to each other: a thread's entry is found from the
+ * chunk that starts it.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,8 +16,8 @@ import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bun
 
 const PROJECT = join(import.meta.dirname, '..');
 /**
- * What is started by its path: the program, and a file for each kind of thread. Each group is bundled by itself. Entries that share code
- * cut it into many small files, and each file costs each thread a millisecond at the start.
+ * What is started by its path: the program, and a file for each kind of thread. Each group is bundled by itself.
+ * Entries that share code cut it into many small files, and each file costs each thread a millisecond at the start.
  */
 const ENTRIES = [
   ['src/main', 'workers/data-tools'],
@@ -29,18 +31,24 @@ const ENTRIES = [
 ];
 
 /**
- * By entry: modules that every server imports on demand. They share one file with all that they import, so that features which are off
- * do not cut it into pieces.
+ * By entry: modules that every server imports on demand. They share one file with all that they import, so that
+ * features which are off do not cut it into pieces.
  */
 const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
   'src/main': /\/(features\/list|main\/acceptor|start-options|replication-main)\.ts$/,
   'workers/shard': /\/(features\/list|worker-thread|key-moves|replication-worker)\.ts$/,
 };
 
-/** What an entry needs before it has started the first worker, or when it is the client program. It must not wait for the large file. */
+/**
+ * What an entry needs before it has started the first worker, or when it is the client program. It must not wait for
+ * the large file.
+ */
 const EARLY = /\/(env\/[a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
 
-/** Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. Other threads need neither. */
+/**
+ * Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. Other threads need
+ * neither.
+ */
 function withoutOtherThreads(entry: string): Plugin {
   const own = { 'src/main': '-main.ts', 'workers/shard': '-worker.ts' }[entry];
   const isUnused = (id: string): boolean => /-(main|worker)\.ts$/.test(id) && !(own !== undefined && id.endsWith(own));

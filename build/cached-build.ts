@@ -1,10 +1,12 @@
 /**
- * Builds on demand, for a clone: `npm start`, `npx skein`, tests and benchmarks all run the bundle that the package has.
+ * Builds on demand, for a clone: `npm start`, `npx skein`, tests and benchmarks all run the bundle that the package
+ * has.
  *
- * A build lies in a directory that is named after the contents of its sources. So it is never stale, and a server that loads a thread's
- * code hours after its start still finds the code of its own version.
+ * A build lies in a directory that is named after the contents of its sources. So it is never stale, and a server that
+ * loads a thread's code hours after its start still finds the code of its own version.
  *
- * `node build/cached-build.ts` prints the path of the server's entry, and keeps that build for as long as the parent process lives.
+ * `node build/cached-build.ts` prints the path of the server's entry, and keeps that build for as long as the parent
+ * process lives.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -32,8 +34,8 @@ const USED_BY = 'used-by-';
 export const SOURCES = ['{build,native-free-shm,src,workers}/**/!(*.md)', '{package,package-lock,tsconfig}.json'];
 
 /**
- * Returns the directory with the build of the files that match `inputs`. If there is none, `make` fills an empty directory first.
- * Several processes may call this at once. Throws what `make` throws, and then leaves nothing behind.
+ * Returns the directory with the build of the files that match `inputs`. If there is none, `make` fills an empty
+ * directory first. Several processes may call this at once. Throws what `make` throws, and then leaves nothing behind.
  */
 export async function cachedBuild(
   name: string,

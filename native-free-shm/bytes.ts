@@ -1,8 +1,8 @@
 /**
  * Small copies and comparisons between Buffers in shared or private memory.
  *
- * On Node 24 (bench/micro/micro-table.ts) Buffer.copy and Buffer.compare cost about 40 and 110 ns for any length, an unrolled loop 0.8 ns
- * per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
+ * On Node 24 (bench/micro/micro-table.ts) Buffer.copy and Buffer.compare cost about 40 and 110 ns for any length, an
+ * unrolled loop 0.8 ns per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
  */
 import { isArrayBuffer } from 'node:util/types';
 
@@ -23,7 +23,10 @@ export function forgetLongViews(): void {
 /** A script has keys and values in its arguments, in the digits of numbers, and in the shard itself. */
 const KEPT_VIEWS = 4;
 
-/** Caches the DataViews of the last few buffers, for example those of keys and values. Creating a view costs more than it saves for one key. */
+/**
+ * Caches the DataViews of the last few buffers, for example those of keys and values. Creating a view costs more than
+ * it saves for one key.
+ */
 export class LastView {
   private bytes: Uint8Array | null = null;
   private view: DataView = NO_VIEW;
@@ -85,7 +88,10 @@ const COMPARE_LOOP_LIMIT = 128;
 
 /** Up to this length, mostly the end mark of a list, a loop is faster than copyWithin. */
 const MOVE_LOOP_LIMIT = 8;
-/** Up to this length copyWithin is as fast as Buffer.copy. Beyond, it moves shared memory at 2 bytes per ns, Buffer.copy at 70. */
+/**
+ * Up to this length copyWithin is as fast as Buffer.copy. Beyond, it moves shared memory at 2 bytes per ns, Buffer.copy
+ * at 70.
+ */
 const MOVE_WITHIN_LIMIT = 32;
 
 /** Moves buf[start, end) to `to`. The ranges may overlap. */

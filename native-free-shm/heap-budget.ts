@@ -1,6 +1,6 @@
 /**
- * Shares of a thread's JavaScript heap for what clients can make grow. A full heap ends the process, so such state is reserved here before
- * it is allocated. The shares follow the heap limit (--max-old-space-size).
+ * Shares of a thread's JavaScript heap for what clients can make grow. A full heap ends the process, so such state is
+ * reserved here before it is allocated. The shares follow the heap limit (--max-old-space-size).
  */
 import { getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
@@ -31,11 +31,16 @@ export const HEAP_SHARE = {
   users: heapBytes / 16,
   /** The parsed definitions of indexes, which each thread keeps. */
   definitions: heapBytes / 16,
-  /** A script may fill the heap up to this size, counting all that is on it. Its largest table or string can exist twice for a moment. */
+  /**
+   * A script may fill the heap up to this size, counting all that is on it. Its largest table or string can exist twice
+   * for a moment.
+   */
   scripts: heapBytes * 0.4,
 } as const;
 
-/** Accounts up to this size may use the last quarter of a budget, so a few greedy clients cannot lock out the others. */
+/**
+ * Accounts up to this size may use the last quarter of a budget, so a few greedy clients cannot lock out the others.
+ */
 const SMALL_ACCOUNT_BYTES = 64 * 1024;
 
 /** A share that the clients of one thread use together. */

@@ -1,6 +1,7 @@
 /**
- * Writes docs/internals/memory-layout.md from the offset tables in this directory: `npx node native-free-shm/layout-doc.ts > docs/internals/memory-layout.md`. layout-doc.test.ts compares
- * the file with this output.
+ * Writes docs/internals/memory-layout.md from the offset tables in this directory: `npx node
+ * native-free-shm/layout-doc.ts > docs/internals/memory-layout.md`. layout-doc.test.ts compares the file with this
+ * output.
  */
 import { Arena, createArenaMemory } from './memory/arena.ts';
 import {

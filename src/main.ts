@@ -32,7 +32,8 @@ const { libcTunables } = await import('./env/libc-tunables.ts');
 const { privateCompileCache } = await import('./env/compile-cache.ts');
 
 // What has to stand in the environment before a process starts. The process goes on under its own id.
-// - The C library keeps little free memory. It asks for huge pages behind the shared memory, unless the server can do that itself.
+// - The C library keeps little free memory. It asks for huge pages behind the shared memory, unless the server can do
+//   that itself.
 // - The socket of systemd is opened, if there is one.
 // - Compiled code is kept on disk for all threads, and not only for what the first one loads from now on.
 const wanted: Record<string, string> = {};
@@ -41,7 +42,8 @@ if (env['GLIBC_TUNABLES'] === undefined && process.platform === 'linux') wanted[
 const choosesCache = env['NODE_COMPILE_CACHE'] === undefined && env['NODE_DISABLE_COMPILE_CACHE'] === undefined;
 const compileCache = choosesCache ? privateCompileCache(env) : null;
 if (compileCache !== null) wanted['NODE_COMPILE_CACHE'] = compileCache;
-// The C library may remove a variable again, so the process notes that it has started over. The permission model forbids that.
+// The C library may remove a variable again, so the process notes that it has started over. The permission model
+// forbids that.
 const hasStartedOver = env['SKEIN_STARTED_OVER'] === String(process.pid);
 if (typeof process.execve === 'function' && !hasStartedOver && process.permission?.has('child') !== false) {
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];

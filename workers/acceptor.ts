@@ -9,7 +9,8 @@ import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
 
 /** Returns when the server accepts connections; ends the process if it cannot start. */
 export async function startServer(args: readonly string[]): Promise<void> {
-  // The first worker loads its modules while this thread loads the features, whose settings it needs to read the arguments.
+  // The first worker loads its modules while this thread loads the features, whose settings it needs to read the
+  // arguments.
   const first = informationWanted(args) === null ? [startWorkerThread(0)] : [];
   const [{ FEATURES }, { prepareStart, enterBackground }] = await Promise.all([
     import('../src/features/list.ts'),
@@ -21,7 +22,8 @@ export async function startServer(args: readonly string[]): Promise<void> {
   const number = (name: SettingName) => start.values.get(name) as number;
   const length = workerRange({ number }, maxWorkers(number('max-workers'), number('workers'))).min;
   const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
-  // With other flags, V8 rejects the compiled code of Node's own modules. So they change after the workers have loaded, and before the data.
+  // With other flags, V8 rejects the compiled code of Node's own modules. So they change after the workers have loaded,
+  // and before the data.
   void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(
     favourInlining,
   );

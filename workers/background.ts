@@ -6,7 +6,8 @@ import { warmUpSnapshots } from '../src/server/persistence/snapshot-warm-up.ts';
 import type { TaskRequest } from '../src/server/threads/background-tasks.ts';
 import { addDataTypes } from '../src/storage/keyspace/data-type-table.ts';
 
-// The list of features brings all commands with it, so it is loaded only if snapshots must write a type that the short list lacks.
+// The list of features brings all commands with it, so it is loaded only if snapshots must write a type that the short
+// list lacks.
 const areTypesListed = (workerData.featureTypes as string[]).every((one) =>
   FEATURE_TYPES.some(({ name }) => name === one),
 );

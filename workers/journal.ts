@@ -1,6 +1,6 @@
 /**
- * The journal thread: runs the committer when it is woken, and ends on request. It blocks in fsync, so it has no event loop; it reports to
- * the acceptor by messages (JournalReport).
+ * The journal thread: runs the committer when it is woken, and ends on request. It blocks in fsync, so it has no event
+ * loop; it reports to the acceptor by messages (JournalReport).
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../native-free-shm/sync/doorbell.ts';

@@ -1,6 +1,6 @@
 /**
- * Shows a failover: a master with two replicas, three of Redis's Sentinels that watch them, and a client that writes without a pause. Then the
- * master is killed.
+ * Shows a failover: a master with two replicas, three of Redis's Sentinels that watch them, and a client that writes
+ * without a pause. Then the master is killed.
  *
  *   npm run bench -- failover-demo        (needs redis-server)
  */

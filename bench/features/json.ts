@@ -12,8 +12,8 @@ const { dispatcher, reply, session } = server.parts();
 type Load = string[][];
 
 /**
- * Returns the time of each load in its best round, in µs per command. The loads alternate. Rounds are so short that some are not interrupted, and
- * too short for the clock of CPU time, which may tick every 4 ms.
+ * Returns the time of each load in its best round, in µs per command. The loads alternate. Rounds are so short that
+ * some are not interrupted, and too short for the clock of CPU time, which may tick every 4 ms.
  */
 function micros(calls: number, ...loads: Load[]): number[] {
   const prepared = loads.map((load) => load.map((words) => Args.of(...words)));

@@ -1,6 +1,6 @@
 /**
- * Vector sets beside Redis 8.8, with 768 dimensions and the default quantization: the server's CPU time for a VADD in a pipeline and for a VSIM of
- * the best 10, the median latency of that VSIM, its recall against TRUTH, and memory.
+ * Vector sets beside Redis 8.8, with 768 dimensions and the default quantization: the server's CPU time for a VADD in a
+ * pipeline and for a VSIM of the best 10, the median latency of that VSIM, its recall against TRUTH, and memory.
  *
  *   node bench/features/vector-sets.ts [--server skein|redis] [size …]
  */

@@ -1,6 +1,7 @@
 /**
- * Measures the cost of a message through the ring: `node bench/micro/micro-ring.ts [messages]`. Two threads on an otherwise idle machine. The
- * reader polls without sleeping, so this is the cost of the ring itself. The last line is a round trip between two sleeping event loops.
+ * Measures the cost of a message through the ring: `node bench/micro/micro-ring.ts [messages]`. Two threads on an
+ * otherwise idle machine. The reader polls without sleeping, so this is the cost of the ring itself. The last line is a
+ * round trip between two sleeping event loops.
  */
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';

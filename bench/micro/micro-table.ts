@@ -1,11 +1,11 @@
 /**
- * Nanoseconds of the basic operations on memory: hash, find, insert, replace, remove, allocate, copy, compare; and the longest
- * pause while a table grows.
+ * Nanoseconds of the basic operations on memory: hash, find, insert, replace, remove, allocate, copy, compare; and the
+ * longest pause while a table grows.
  *
  *   npx node bench/micro/micro-table.ts [keys] [value bytes]          defaults: 1000000 keys, 8 bytes
  *
- * Single thread, no warm-up beyond the repetitions; the best of several rounds counts. Random look-ups over a large table
- * are dominated by cache and TLB misses, look-ups among few hot keys show the code itself.
+ * Single thread, no warm-up beyond the repetitions; the best of several rounds counts. Random look-ups over a large
+ * table are dominated by cache and TLB misses, look-ups among few hot keys show the code itself.
  */
 
 import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';

@@ -1,6 +1,6 @@
 /**
- * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts). Servers and load share one core: the server is then
- * saturated, so its CPU time is work and not waking up.
+ * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts). Servers and load share one core:
+ * the server is then saturated, so its CPU time is work and not waking up.
  *
  *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 1] [--unpinned]
  */

@@ -1,14 +1,16 @@
 /**
- * Measures the cost of durability, and compares Skein with stock redis-server. The servers take turns in each round. The report has medians
- * and ratios of medians. For the fsync policies both servers run at the same time and are warmed up before; the other parts start with an
- * empty server.
+ * Measures the cost of durability, and compares Skein with stock redis-server. The servers take turns in each round.
+ * The report has medians and ratios of medians. For the fsync policies both servers run at the same time and are warmed
+ * up before; the other parts start with an empty server.
  *
  *   always, everysec   SET with 1, 50 and 500 clients
- *   snapshot           idle and while BGSAVE writes N keys: p99 and longest time of GET and SET, memory that the snapshot needed
+ *   snapshot           idle and while BGSAVE writes N keys: p99 and longest time of GET and SET, memory that the
+ *                      snapshot needed
  *   zset               the same with one sorted set of N members
  *   load               time of a start that loads N keys: append-only file, RDB file
  *
- *   npx node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2] [--requests 200000]
+ *   npx node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2]
+ *   [--requests 200000]
  *     [--rounds 5] [--long-entries 3] [--quiet-seconds 5] [--probes 4] [--name NAME]
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

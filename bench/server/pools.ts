@@ -1,5 +1,6 @@
 /**
- * Measures what pools of threads gain: the same work on one thread and on the pool, in turns, with all cores in both cases.
+ * Measures what pools of threads gain: the same work on one thread and on the pool, in turns, with all cores in both
+ * cases.
  *
  *   rewrite   BGREWRITEAOF with `workers 1`, which allows no helper, and with the default; idle, and beside a client
  *   check     `skein check` of that data set with a journal of all keys, and of two RDB files

@@ -6,7 +6,9 @@ import { type Contender, cpuMicros } from './compare-servers.ts';
 export interface Load {
   /** A test of redis-benchmark, or the name of `command`. */
   readonly operation: string;
-  /** The command to send, if it is no such test. `__rand_int__` is replaced by 12 digits, a random number below `keys`. */
+  /**
+   * The command to send, if it is no such test. `__rand_int__` is replaced by 12 digits, a random number below `keys`.
+   */
   readonly command?: readonly string[];
   readonly pipeline: number;
   readonly clients: number;
@@ -26,8 +28,8 @@ export interface Sample {
 const run = promisify(execFile);
 
 /**
- * Runs redis-benchmark once. The keys are `key:` + 12 digits, 16 bytes, drawn at random from `load.keys`. `connection`: further options
- * for it, such as another port.
+ * Runs redis-benchmark once. The keys are `key:` + 12 digits, 16 bytes, drawn at random from `load.keys`. `connection`:
+ * further options for it, such as another port.
  */
 export async function measure(
   contender: Contender,

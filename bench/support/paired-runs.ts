@@ -1,6 +1,6 @@
 /**
- * Compares two servers. A pair is one run of redis-benchmark against each, and the order alternates. The median of the pairs' ratios shows
- * differences of a few per cent that single runs hide.
+ * Compares two servers. A pair is one run of redis-benchmark against each, and the order alternates. The median of the
+ * pairs' ratios shows differences of a few per cent that single runs hide.
  */
 import { median } from '../../src/tools/tune/rounds.ts';
 import { ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';

@@ -1,7 +1,8 @@
 /**
- * Compares servers under loads that take turns in short slices. A virtual machine changes its speed within seconds, so whole runs of the same
- * server differ by a tenth and more. Here each server has its own redis-benchmark, which is stopped and continued, and all meet the same
- * changes. The connections stay open, so the figures are those of the steady state. Latencies cannot be measured in this way.
+ * Compares servers under loads that take turns in short slices. A virtual machine changes its speed within seconds, so
+ * whole runs of the same server differ by a tenth and more. Here each server has its own redis-benchmark, which is
+ * stopped and continued, and all meet the same changes. The connections stay open, so the figures are those of the
+ * steady state. Latencies cannot be measured in this way.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -70,8 +71,8 @@ function statsOf(slices: readonly Slice[]): Stats {
 }
 
 /**
- * Returns `thousandsPerSecond` and `cpuMicros` per request for each contender, as medians of the rounds. `connectionOf` gives further options of
- * redis-benchmark. The servers must be warm.
+ * Returns `thousandsPerSecond` and `cpuMicros` per request for each contender, as medians of the rounds. `connectionOf`
+ * gives further options of redis-benchmark. The servers must be warm.
  */
 export async function measureInSlices<C extends Contender>(
   contenders: readonly C[],

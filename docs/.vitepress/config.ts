@@ -1,8 +1,8 @@
 /**
  * The site of the documents: `npm run docs` writes it into docs/.vitepress/dist.
  *
- * Every Markdown file of the project is a page, at the path that it has in the repository and in the package. So the same relative links
- * work in all three, also those that leave docs/.
+ * Every Markdown file of the project is a page, at the path that it has in the repository and in the package. So the
+ * same relative links work in all three, also those that leave docs/.
  */
 import { cpSync, globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -37,7 +37,9 @@ function sidebar(): DefaultTheme.SidebarItem[] {
   });
 }
 
-/** Replaces each `<!-- reference: name -->` with its text, and drops the other comments, which would show without HTML. */
+/**
+ * Replaces each `<!-- reference: name -->` with its text, and drops the other comments, which would show without HTML.
+ */
 function withReferences(source: string): string {
   return source.replace(/^<!-- (?:reference: (.*)|.*) -->$/gm, (comment, name?: string) => {
     if (name === undefined) return '';

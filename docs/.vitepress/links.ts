@@ -14,8 +14,8 @@ const valuesOf = (html: string, attribute: RegExp): string[] =>
   Array.from(html.matchAll(attribute), ([, text]) => text);
 
 /**
- * Returns "page: link" for each link or picture whose file or anchor is not in the directory. Links to other sites are not followed.
- * `base` is the path at which the directory will be served, with a slash at both ends.
+ * Returns "page: link" for each link or picture whose file or anchor is not in the directory. Links to other sites are
+ * not followed. `base` is the path at which the directory will be served, with a slash at both ends.
  */
 export function deadLinks(directory: string, base = '/'): string[] {
   const files = new Set(globSync('**/*.*', { cwd: directory }).map((path) => base + path.replaceAll('\\', '/')));

@@ -1,11 +1,13 @@
 /**
- * Offsets and bit fields of the shared memory of pools and arenas. layout-doc.ts prints the tables into docs/internals/memory-layout.md.
+ * Offsets and bit fields of the shared memory of pools and arenas. layout-doc.ts prints the tables into
+ * docs/internals/memory-layout.md.
  *
  *   handle (int32)   | segment: 6 bits | 16-byte granule inside the segment: 26 bits |      0 = null
  *   page number      handle >>> 8                                                            4 KiB pages, 24 bits
  *
  *   of an arena      control: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
- *   of a pool        control words; the page table, with PAGE_WORDS Int32 words per 4 KiB page; segments of at most 1 GiB
+ *   of a pool        control words; the page table, with PAGE_WORDS Int32 words per 4 KiB page; segments of at most 1
+ *                    GiB
  *
  * V8 loads an imported constant from memory, so the build writes the values into the code that uses them.
  */
@@ -27,8 +29,9 @@ export const GRANULE_BYTES = 16;
 export const SEGMENT_BYTES = 2 ** 30;
 export const MAX_SEGMENTS = 64;
 /**
- * The offset of a segment's views in a buffer from the C library, which returns large blocks 16 bytes past a page. So our pages are those
- * of the system, and a 64-byte bucket costs one cache miss instead of two. Only speed and resident size depend on it.
+ * The offset of a segment's views in a buffer from the C library, which returns large blocks 16 bytes past a page. So
+ * our pages are those of the system, and a 64-byte bucket costs one cache miss instead of two. Only speed and resident
+ * size depend on it.
  */
 export const SEGMENT_LEAD_BYTES = 4080;
 export const PAGE_BYTES = 4096;

@@ -1,22 +1,24 @@
 /**
- * The memory of one shard: blocks of any size, addressed by int32 handles. Its pages come from a pool that it shares with other arenas
- * (page-pool.ts), and go back there when they are free.
+ * The memory of one shard: blocks of any size, addressed by int32 handles. Its pages come from a pool that it shares
+ * with other arenas (page-pool.ts), and go back there when they are free.
  *
  *   control     counters, partial slabs per size class, the runs that are set aside            arena-layout.ts
- *   slabs       64 KiB of equal blocks, handed out from the front, later from a free list inside the free blocks; their state is in the
- *               page table words of their first two pages
+ *   slabs       64 KiB of equal blocks, handed out from the front, later from a free list inside the free blocks; their
+ *               state is in the page table words of their first two pages
  *   runs        whole pages for blocks over 16 KiB
- *   set aside   free runs that only this arena can use. They back the promise of `reserve`, because other arenas may empty the pool at any
- *               time. They are used only then, so they cost address space and no memory. A few empty slabs are kept there, too.
+ *   set aside   free runs that only this arena can use. They back the promise of `reserve`, because other arenas may
+ *               empty the pool at any time. They are used only then, so they cost address space and no memory. A few
+ *               empty slabs are kept there, too.
  *
- * All state is in shared memory; an Arena object only caches one thread's views. Everything runs under the shard's latch, so nothing
- * is atomic, except access to pinned and private long blocks (pinned-blocks.ts).
+ * All state is in shared memory; an Arena object only caches one thread's views. Everything runs under the shard's
+ * latch, so nothing is atomic, except access to pinned and private long blocks (pinned-blocks.ts).
  *
  * Invariant 1: every page of an arena is in exactly one of: slab, live run, run that is set aside.
- * Invariant 2: a slab is in its class's partial list exactly if it has a free block; a slab without live blocks is freed.
+ * Invariant 2: a slab is in its class's partial list exactly if it has a free block; a slab without live blocks is
+ *              freed.
  * Invariant 3: `live bytes` is the sum of blockBytes() of all live blocks.
- * Invariant 4: after reserve(n) returned true, requests for n bytes in total succeed (each counts as at least 16 bytes), as long as
- *              nothing else is allocated in between. Releases do no harm.
+ * Invariant 4: after reserve(n) returned true, requests for n bytes in total succeed (each counts as at least 16
+ *              bytes), as long as nothing else is allocated in between. Releases do no harm.
  * Invariant 5: an operation calls willChange(handle) before it changes a live block that it did not allocate itself.
  */
 
@@ -76,7 +78,10 @@ export interface ArenaMemory {
   usesSpare: boolean;
 }
 
-/** Thrown if there is no space for an allocation. After reserve() returned true this is a bug in the caller's sum, or in the arena. */
+/**
+ * Thrown if there is no space for an allocation. After reserve() returned true this is a bug in the caller's sum, or in
+ * the arena.
+ */
 export class ArenaFullError extends Error {
   constructor(bytes: number) {
     super(`arena: no room for a block of ${bytes} bytes`);
@@ -115,13 +120,16 @@ export class Arena {
   readonly buf: Buffer[];
   readonly view: DataView[];
   readonly pool: PagePool;
-  /** Number of changes by this thread: shows whether an operation has changed anything (rule "half a change ends the process"). */
+  /**
+   * Number of changes by this thread: shows whether an operation has changed anything
+   * (rule "half a change ends the process").
+   */
   mutations = 0;
   /** Keeps old bytes while a capture is active. Must be set before this thread changes anything during a capture. */
   captureSink: CaptureSink | null = null;
   /**
-   * The allocated bytes of each account, or null if nothing is charged. A release counts at once, also if a sink or a pin keeps the block.
-   * A block must be released on the account that it was allocated on.
+   * The allocated bytes of each account, or null if nothing is charged. A release counts at once, also if a sink or a
+   * pin keeps the block. A block must be released on the account that it was allocated on.
    */
   accounts: Float64Array | null = null;
   /** The account of the next allocations and releases. */
@@ -150,9 +158,9 @@ export class Arena {
   }
 
   /**
-   * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed (rule "nothing fails under a latch").
-   * Each request counts as at least 16 bytes. Returns false, and changes no block, if the pool is almost full. In fragmented memory a
-   * smaller `largestBytes` succeeds for longer.
+   * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed
+   * (rule "nothing fails under a latch"). Each request counts as at least 16 bytes. Returns false, and changes no
+   * block, if the pool is almost full. In fragmented memory a smaller `largestBytes` succeeds for longer.
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     if (this.ctl[CTL_SURE_PAGES] >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE) return true;
@@ -167,7 +175,10 @@ export class Arena {
     return serves;
   }
 
-  /** Gives the pool back what a large reservation has set aside. This ends the promise of `reserve`, so call it between operations. */
+  /**
+   * Gives the pool back what a large reservation has set aside. This ends the promise of `reserve`, so call it between
+   * operations.
+   */
   trim(): void {
     if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES) this.returnFreePages();
   }
@@ -264,8 +275,8 @@ export class Arena {
   }
 
   /**
-   * Returns true if the block can be reused for `bytes` bytes without waste. Up to 4 KiB the size class must be the same. A longer block
-   * must be at least half full, so that a growing string keeps its slack.
+   * Returns true if the block can be reused for `bytes` bytes without waste. Up to 4 KiB the size class must be the
+   * same. A longer block must be at least half full, so that a growing string keeps its slack.
    */
   fits(handle: number, bytes: number): boolean {
     const block = this.blockBytes(handle);
@@ -274,8 +285,9 @@ export class Arena {
   }
 
   /**
-   * Returns true if moving a live block helps to free its slab (block-mover.ts): the slab is at most four fifths full, and the next block
-   * of its class comes from another slab that exists already. Long blocks, which alone can be pinned, never move.
+   * Returns true if moving a live block helps to free its slab (block-mover.ts): the slab is at most four fifths full,
+   * and the next block of its class comes from another slab that exists already. Long blocks, which alone can be
+   * pinned, never move.
    */
   isInSparseSlab(handle: number): boolean {
     const page = handle >>> PAGE_SHIFT;
@@ -290,8 +302,8 @@ export class Arena {
   // ---- access to long blocks (over 16 KiB) without the latch, see pinned-blocks.ts
 
   /**
-   * Allocates a block that is not in the data yet, with one pin and undefined contents. Call `adopt` or `unpin` afterwards. Returns 0 if
-   * there is no space.
+   * Allocates a block that is not in the data yet, with one pin and undefined contents. Call `adopt` or `unpin`
+   * afterwards. Returns 0 if there is no space.
    */
   allocatePrivate(bytes: number): number {
     if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: a private block of ${bytes} bytes`);
@@ -316,7 +328,10 @@ export class Arena {
     this.pinned.unpin(handle);
   }
 
-  /** Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a change. */
+  /**
+   * Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a
+   * change.
+   */
   pin(handle: number): void {
     if ((this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) !== KIND_RUN)
       throw new Error(`arena: handle ${handle} cannot be pinned`);
@@ -333,7 +348,9 @@ export class Arena {
     return (this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0;
   }
 
-  /** Frees orphans without pins, checking at most `max`. Returns true if some were freed. Does not count as a change. */
+  /**
+   * Frees orphans without pins, checking at most `max`. Returns true if some were freed. Does not count as a change.
+   */
   freeOrphans(max: number = ALL_ORPHANS): boolean {
     if (this.ctl[CTL_ORPHANS] === 0) return false;
     const mutations = this.mutations;
@@ -353,13 +370,18 @@ export class Arena {
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChange(handle);
   }
 
-  /** Announces a change of only `bytes` bytes from `offset` on. Unlike `willChange`, it lets a sink copy only this part of a long block. */
+  /**
+   * Announces a change of only `bytes` bytes from `offset` on. Unlike `willChange`, it lets a sink copy only this part
+   * of a long block.
+   */
   willChangePart(handle: number, offset: number, bytes: number): void {
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChangePart(handle, offset, bytes);
   }
 
-  /** Starts a capture: every thread reports changes to its captureSink until each beginCapture has had its endCapture. */
+  /**
+   * Starts a capture: every thread reports changes to its captureSink until each beginCapture has had its endCapture.
+   */
   beginCapture(): void {
     this.ctl[CTL_CAPTURE]++;
   }

@@ -1,8 +1,10 @@
 /**
- * A log of bytes in shared memory: a chain of blocks from a pool (page-pool.ts), which go back there when nobody needs their bytes.
+ * A log of bytes in shared memory: a chain of blocks from a pool (page-pool.ts), which go back there when nobody needs
+ * their bytes.
  *
- * A position counts the bytes since the log began and needs 53 bits. The byte at position p lies in the block whose first
- * page is table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes: readers find any byte without a cursor.
+ * A position counts the bytes since the log began and needs 53 bits. The byte at position p lies in the block whose
+ * first page is table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes: readers find any byte without a
+ * cursor.
  *
  *                     floor                     kept from           published      end
  *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
@@ -10,7 +12,8 @@
  *
  * Invariant 1: one thread appends at a time, under a lock of the owner. Only it changes the words of the chain.
  * Invariant 2: a block whose bytes are at or behind `keptFrom()` is neither reused nor changed.
- * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and readers load it atomically.
+ * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and
+ *              readers load it atomically.
  */
 
 import { LastView } from '../bytes.ts';
@@ -168,8 +171,8 @@ export abstract class ChainAppender {
   }
 
   /**
-   * Makes pages resident for bytes [start, end) of a coming long record. Otherwise the system would provide them during the append, which
-   * takes many times as long as the copy. It needs no lock.
+   * Makes pages resident for bytes [start, end) of a coming long record. Otherwise the system would provide them during
+   * the append, which takes many times as long as the copy. It needs no lock.
    */
   touchPages(start: number, end: number): void {
     const missingBytes = Math.min(end - this.pool.sizes().readyBytes, end - start);
@@ -181,7 +184,10 @@ export abstract class ChainAppender {
     releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock());
   }
 
-  /** Works like `resetChain`. No reader may need a byte of the chain, and every appender must call `moveTo` before it goes on. */
+  /**
+   * Works like `resetChain`. No reader may need a byte of the chain, and every appender must call `moveTo` before it
+   * goes on.
+   */
   protected restartAt(position: number): void {
     resetChain(this.pool.memory, this.shape, this.chain, position);
   }
@@ -266,7 +272,10 @@ export abstract class ChainAppender {
     this.useBlock(number, position - number * this.blockBytes);
   }
 
-  /** Returns the first page of a block: of the newest one that nobody needs, which is likely in the processor's cache, else of a new one. */
+  /**
+   * Returns the first page of a block: of the newest one that nobody needs, which is likely in the processor's cache,
+   * else of a new one.
+   */
   private takeBlock(): number {
     const { i32, f64, blockTable, floorBlock, topBlock } = this.chain;
     releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock() - 1);

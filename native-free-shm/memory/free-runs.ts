@@ -3,11 +3,12 @@
  *
  *   bins      free runs by length: 1…15 pages one bin each, then 8 bins per doubling
  *
- * All state is in the list's words and the page table. Several lists share a table; the kind of a run says which list has it. The caller
- * holds the lock of the list.
+ * All state is in the list's words and the page table. Several lists share a table; the kind of a run says which list
+ * has it. The caller holds the lock of the list.
  *
  * Invariant 1: no run crosses a segment, and `give` leaves no two runs of a list adjacent.
- * Invariant 2: word 0 of a page is 0 unless the page is the first or last of a free run, the first of another run, in a slab, or reserved.
+ * Invariant 2: word 0 of a page is 0 unless the page is the first or last of a free run, the first of another run, in a
+ *              slab, or reserved.
  * Invariant 3: a run in bin b has at least BIN_LOWEST[b] and less than BIN_LOWEST[b + 1] pages.
  * Invariant 4: bin runs, bin pages, free pages, free slots and the bitmap agree with the lists.
  */
@@ -87,7 +88,9 @@ export class FreeRuns {
     return this.table[page << 2] >>> LENGTH_SHIFT;
   }
 
-  /** Cuts `pages` pages from the end of a run that fits well. Returns the first of them, or 0 if no run is long enough. */
+  /**
+   * Cuts `pages` pages from the end of a run that fits well. Returns the first of them, or 0 if no run is long enough.
+   */
   take(pages: number): number {
     const run = this.findRun(pages);
     return run === 0 ? 0 : this.cutEnd(run, pages);
@@ -222,8 +225,9 @@ export class FreeRuns {
   }
 
   /**
-   * Returns true if any sequence of allocations of `bytes` bytes in total (each counts as at least 16 bytes), none longer than
-   * `largestBytes`, will succeed. This is the slow path of Arena.reserve. It is conservative and may return false too early.
+   * Returns true if any sequence of allocations of `bytes` bytes in total (each counts as at least 16 bytes), none
+   * longer than `largestBytes`, will succeed. This is the slow path of Arena.reserve. It is conservative and may return
+   * false too early.
    */
   canServe(bytes: number, largestBytes: number): boolean {
     const longest = this.headOfLongest();
@@ -237,10 +241,11 @@ export class FreeRuns {
   }
 
   /**
-   * Suppose that a request of p pages fails. Then no free run has p pages left, so the pages handed out before are at least G(p) = sum over
-   * the runs of (length - p + 1). They cannot exceed what `bytes` without these p pages may take. So no request fails if G(p) exceeds that
-   * for every p up to `max`. This is checked per bin, with the smaller G and the greater need of each. `slotsSuffice` already covers
-   * requests of up to 16 pages: each takes at most one 16-page slot, each longer one at most ceil(p / 16).
+   * Suppose that a request of p pages fails. Then no free run has p pages left, so the pages handed out before are at
+   * least G(p) = sum over the runs of (length - p + 1). They cannot exceed what `bytes` without these p pages may take.
+   * So no request fails if G(p) exceeds that for every p up to `max`. This is checked per bin, with the smaller G and
+   * the greater need of each. `slotsSuffice` already covers requests of up to 16 pages: each takes at most one 16-page
+   * slot, each longer one at most ceil(p / 16).
    */
   private servesLongRuns(bytes: number, max: number, slotsSuffice: boolean): boolean {
     const ctl = this.ctl;
@@ -270,7 +275,9 @@ export class FreeRuns {
   }
 }
 
-/** Returns the number of pages that requests of `bytes` bytes in total can take before a request of `nextPages` pages. */
+/**
+ * Returns the number of pages that requests of `bytes` bytes in total can take before a request of `nextPages` pages.
+ */
 function need(bytes: number, nextPages: number): number {
   // A request of up to 16 pages may be for a slab. Then it does not reduce the bytes of the others.
   const before = nextPages <= SLAB_PAGES ? bytes : bytes - (nextPages - 1) * PAGE_BYTES;

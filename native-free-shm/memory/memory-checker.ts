@@ -1,6 +1,7 @@
 /**
- * Walks the whole pool of an arena and throws on a broken invariant in the page table, the lists of free runs, or the arena's slabs, free
- * lists and counters. For tests; it takes time in proportion to the pages in use, and no thread may use the pool meanwhile.
+ * Walks the whole pool of an arena and throws on a broken invariant in the page table, the lists of free runs, or the
+ * arena's slabs, free lists and counters. For tests; it takes time in proportion to the pages in use, and no thread may
+ * use the pool meanwhile.
  */
 
 import type { ArenaMemory } from './arena.ts';

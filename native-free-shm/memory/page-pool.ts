@@ -7,12 +7,13 @@
  *     ▲ └───────────────── prefault ─────────────────► │
  *     └────────────────────  purge  ◄──────────────────┘
  *
- * *Dirty* pages are free and resident, and are used first. *Clean* ones cost only address space. *Spare* pages are for those who cannot
- * refuse, which are logs and the old bytes of snapshots, after the data has taken all others.
+ * *Dirty* pages are free and resident, and are used first. *Clean* ones cost only address space. *Spare* pages are for
+ * those who cannot refuse, which are logs and the old bytes of snapshots, after the data has taken all others.
  *
- * Invariant 1: the three lists are used under the pool's lock. It is taken last, and held for no system call or page fault in a segment.
- * Invariant 2: a page is in one list, or belongs to the caller that took it. `purge` and `prefault` take the pages that they work on, so a page
- *              that is in use is never returned to the system.
+ * Invariant 1: the three lists are used under the pool's lock. It is taken last, and held for no system call or page
+ *              fault in a segment.
+ * Invariant 2: a page is in one list, or belongs to the caller that took it. `purge` and `prefault` take the pages that
+ *              they work on, so a page that is in use is never returned to the system.
  */
 
 import { sharedBytes, sparseBytes, wordsOf } from '../shared-bytes.ts';
@@ -73,8 +74,9 @@ const CONTROL_WORDS = POOL_LISTS.spare + FREE_RUNS_WORDS;
 export const MIN_SET_ASIDE_PAGES = pagesInOneRun(2 ** 20);
 
 /**
- * Creates a pool with `maxBytes` for data and `spareBytes` of spare pages. Each is rounded up to 64 KiB. The system commits pages when
- * they are first touched. Throws a RangeError if they need more than 64 segments, or if the system has no address space for them.
+ * Creates a pool with `maxBytes` for data and `spareBytes` of spare pages. Each is rounded up to 64 KiB. The system
+ * commits pages when they are first touched. Throws a RangeError if they need more than 64 segments, or if the system
+ * has no address space for them.
  */
 export function createPoolMemory(maxBytes: number, spareBytes = 0): PoolMemory {
   const data = segmentSizes(Math.max(maxBytes, 1));
@@ -120,7 +122,9 @@ export class PagePool {
   private readonly clean: FreeRuns;
   private readonly spare: FreeRuns;
 
-  /** Returns this thread's object for the pool. Arenas and logs share it, so that each segment has its views only once. */
+  /**
+   * Returns this thread's object for the pool. Arenas and logs share it, so that each segment has its views only once.
+   */
   static of(memory: PoolMemory): PagePool {
     let pool = attached.get(memory);
     if (pool === undefined) attached.set(memory, (pool = new PagePool(memory)));
@@ -180,7 +184,9 @@ export class PagePool {
     return page;
   }
 
-  /** Frees pages that `take` has returned. The caller has cleared word 0 of all but the first of them in the page table. */
+  /**
+   * Frees pages that `take` has returned. The caller has cleared word 0 of all but the first of them in the page table.
+   */
   give(page: number, pages: number): void {
     this.giveAs(page, pages, true);
   }
@@ -202,8 +208,8 @@ export class PagePool {
   }
 
   /**
-   * Extends a long dirty run to `pages` pages with the clean ones before it. Returns false if there are too few. Without this, a value
-   * that is a little longer than the one just freed would get new pages only.
+   * Extends a long dirty run to `pages` pages with the clean ones before it. Returns false if there are too few.
+   * Without this, a value that is a little longer than the one just freed would get new pages only.
    */
   private widenDirtyRun(pages: number): boolean {
     const { dirty, clean } = this;
@@ -218,8 +224,9 @@ export class PagePool {
   // ---- runs that are set aside for an arena
 
   /**
-   * Replaces the runs in `own` with runs that can serve the requests, see FreeRuns.canServe. Returns false if the pool has none. `own` is then
-   * as good as before, because a command goes on under its first reservation when an optional one fails.
+   * Replaces the runs in `own` with runs that can serve the requests, see FreeRuns.canServe. Returns false if the pool
+   * has none. `own` is then as good as before, because a command goes on under its first reservation when an optional
+   * one fails.
    */
   setAside(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
     if (Math.min(bytes, largestBytes) > SEGMENT_BYTES) return false;
@@ -277,8 +284,8 @@ export class PagePool {
   }
 
   /**
-   * Counts the clean runs beside dirty ones as dirty, so that they form longer runs. It is the last resort of a pool that is nearly full.
-   * Returns false if there were none.
+   * Counts the clean runs beside dirty ones as dirty, so that they form longer runs. It is the last resort of a pool
+   * that is nearly full. Returns false if there were none.
    */
   private joinCleanAndDirty(): boolean {
     const { clean, dirty } = this;
@@ -304,8 +311,8 @@ export class PagePool {
   // ---- resident pages
 
   /**
-   * Makes up to `maxBytes` of clean pages resident. The system finds and clears a page at its first write, which takes 1 to 4 ms for a huge
-   * page, and a command should not wait for that. Returns the bytes, or 0 if no page is clean.
+   * Makes up to `maxBytes` of clean pages resident. The system finds and clears a page at its first write, which takes
+   * 1 to 4 ms for a huge page, and a command should not wait for that. Returns the bytes, or 0 if no page is clean.
    */
   prefault(maxBytes: number): number {
     const { ctl, clean } = this;
@@ -321,7 +328,10 @@ export class PagePool {
     return bytes.length;
   }
 
-  /** Returns up to `maxBytes` of dirty pages to the system. Returns the bytes, or 0 if no page is dirty or the system has refused. */
+  /**
+   * Returns up to `maxBytes` of dirty pages to the system. Returns the bytes, or 0 if no page is dirty or the system
+   * has refused.
+   */
   purge(maxBytes: number, discard: DiscardPages): number {
     const { ctl, dirty } = this;
     lockWord(ctl, LOCK);
@@ -367,7 +377,10 @@ export class PagePool {
     return sizes;
   }
 
-  /** Returns the bytes of all pages that are not free. It takes no lock, so pages that are just changing their list may count wrongly. */
+  /**
+   * Returns the bytes of all pages that are not free. It takes no lock, so pages that are just changing their list may
+   * count wrongly.
+   */
   takenBytes(): number {
     return this.totalBytes - this.freeBytes(true);
   }

@@ -1,5 +1,6 @@
 /**
- * Lets threads copy the bytes of long blocks without the latch: pins on blocks, and a list of *orphans*, blocks that are not in the data.
+ * Lets threads copy the bytes of long blocks without the latch: pins on blocks, and a list of *orphans*, blocks that
+ * are not in the data.
  *
  *   page table, first page of a live run:   word 1 next orphan | word 2 previous orphan | word 3 pins
  *   control word `orphans`:                 first page of the first orphan
@@ -10,9 +11,10 @@
  * Pins are added under the shard's latch and removed by any thread at any time. Everything else runs under the latch.
  *
  * Invariant 1: a live run is either in the data or an orphan, never both; freeOrphans frees orphans only.
- * Invariant 2: an orphan without pins never gets one, because threads pin only blocks in the data. So a count of 0 seen under the latch
- *              stays 0, and all copies of the block are finished (the count is atomic).
- * Invariant 3: a pinned block in the data is not changed in place; its release makes it an orphan instead of freeing it.
+ * Invariant 2: an orphan without pins never gets one, because threads pin only blocks in the data. So a count of 0 seen
+ *              under the latch stays 0, and all copies of the block are finished (the count is atomic).
+ * Invariant 3: a pinned block in the data is not changed in place; its release makes it an orphan instead of freeing
+ *              it.
  * Invariant 4: a thread that gives up needs no cleanup: only its pin keeps a private block.
  */
 import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV, PAGE_SHIFT } from './arena-layout.ts';

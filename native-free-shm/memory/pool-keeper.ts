@@ -1,6 +1,6 @@
 /**
- * Decides how many free pages of a pool are resident: some more than growing data is about to need, and none that have not been needed
- * for a while. One thread without clients does this work, in short steps.
+ * Decides how many free pages of a pool are resident: some more than growing data is about to need, and none that have
+ * not been needed for a while. One thread without clients does this work, in short steps.
  */
 import type { DiscardPages, PagePool } from './page-pool.ts';
 

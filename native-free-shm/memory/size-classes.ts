@@ -48,7 +48,8 @@ export function blockBytesFor(bytes: number): number {
 }
 
 /**
- * Greatest ratio of the memory that a block takes (its share of a slab, or its pages) to the requested bytes, which count as 16 or more.
+ * Greatest ratio of the memory that a block takes (its share of a slab, or its pages) to the requested bytes, which
+ * count as 16 or more.
  */
 export const WORST_INFLATION = worstInflation();
 

@@ -1,17 +1,19 @@
 /**
- * Old versions of an arena's blocks, for any number of readers. Each reader has an epoch, and sees the blocks as they were when it began.
+ * Old versions of an arena's blocks, for any number of readers. Each reader has an epoch, and sees the blocks as they
+ * were when it began.
  *
  *   table     block handle ──► newest version ──► older version …        a version has the bytes before the first change in its epoch
  *   readers   oldest ◄──► … ◄──► newest                                  each lists the versions that no newer reader needs
  *
- * A change costs at most one copy, however many readers there are. When a reader ends, each of its versions goes to the next older reader,
- * or is freed. So a long reader keeps one version of a block, also while short readers come and go. A *mark* is a version without bytes: it
- * tells that something with a number has changed.
+ * A change costs at most one copy, however many readers there are. When a reader ends, each of its versions goes to the
+ * next older reader, or is freed. So a long reader keeps one version of a block, also while short readers come and go.
+ * A *mark* is a version without bytes: it tells that something with a number has changed.
  *
- * The versions share the store of the CopyOnWriteStore, which gets all changes from here. One object per thread and shard; everything runs
- * under the shard's latch.
+ * The versions share the store of the CopyOnWriteStore, which gets all changes from here. One object per thread and
+ * shard; everything runs under the shard's latch.
  *
- * Invariant 1: a reader sees the oldest version whose epoch is not before its own. If there is none, the block is unchanged.
+ * Invariant 1: a reader sees the oldest version whose epoch is not before its own. If there is none, the block is
+ *              unchanged.
  * Invariant 2: no change waits or fails for a reader. If space runs out, readers end, always the oldest first.
  */
 import type { Arena } from '../memory/arena.ts';
@@ -23,8 +25,8 @@ import type { CaptureSink } from './capture.ts';
 import { type CopyOnWriteStore, hashOfHandle } from './copy-on-write-store.ts';
 
 /**
- * The Float64 words of a shard. `oldestEpoch` is 0 without readers, `needed` counts the bytes that open readers keep, and `ended` heads the
- * list of ended readers.
+ * The Float64 words of a shard. `oldestEpoch` is 0 without readers, `needed` counts the bytes that open readers keep,
+ * and `ended` heads the list of ended readers.
  */
 const WORD = { table: 0, oldest: 1, newest: 2, ended: 3, oldestEpoch: 4, needed: 5, limit: 6, readers: 7 } as const;
 export const BLOCK_VERSION_WORDS = 8;
@@ -55,7 +57,9 @@ export class BlockVersions implements CaptureSink {
   private readonly key = Buffer.from(this.keyWords.buffer);
   private uncheckedBytes = 0;
 
-  /** Becomes the capture sink of `live` on this thread. `allWords` has the words of all shards, which share one limit. */
+  /**
+   * Becomes the capture sink of `live` on this thread. `allWords` has the words of all shards, which share one limit.
+   */
   constructor(live: Arena, file: CopyOnWriteStore, allWords: readonly Float64Array[], shard: number) {
     this.live = live;
     this.file = file;
@@ -115,8 +119,8 @@ export class BlockVersions implements CaptureSink {
   }
 
   /**
-   * Begins a reader and returns its handle. Check `hasCapacity` first. `epoch` must be greater than all earlier ones. From now on
-   * `limitBytes` applies to all readers and shards together.
+   * Begins a reader and returns its handle. Check `hasCapacity` first. `epoch` must be greater than all earlier ones.
+   * From now on `limitBytes` applies to all readers and shards together.
    */
   begin(epoch: number, limitBytes: number): number {
     const { words } = this;
@@ -159,7 +163,10 @@ export class BlockVersions implements CaptureSink {
     while (this.readers > 0 && this.isOverLimit()) this.end(this.words[WORD.oldest]);
   }
 
-  /** Returns true if the readers keep too much. Shards with an older reader do not count: it has ended here, and will soon end there. */
+  /**
+   * Returns true if the readers keep too much. Shards with an older reader do not count: it has ended here, and will
+   * soon end there.
+   */
   private isOverLimit(): boolean {
     const { words } = this;
     let bytes = 0;

@@ -1,6 +1,6 @@
 /**
- * Access to the bytes of blocks: as they are now (LiveView), or as they were when a snapshot began (SnapshotView). Code written
- * against BlockView works with both.
+ * Access to the bytes of blocks: as they are now (LiveView), or as they were when a snapshot began (SnapshotView). Code
+ * written against BlockView works with both.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';

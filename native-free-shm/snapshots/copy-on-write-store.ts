@@ -1,10 +1,11 @@
 /**
- * Keeps what an arena held when a snapshot began: copies the old bytes of a block before they change, and keeps released blocks.
- * SnapshotView reads the structures as they were.
+ * Keeps what an arena held when a snapshot began: copies the old bytes of a block before they change, and keeps
+ * released blocks. SnapshotView reads the structures as they were.
  *
  *   store       an arena for copies of blocks and a hash table of notes, by block handle
  *   note        | hash | 4, bit 24 HELD | handle of the copy in the store, 0 = none | block handle (the key) |      16 bytes
- *               a copy: the block has changed since · HELD: the block was released but is still in the arena, unchanged ·
+ *               a copy: the block has changed since · HELD: the block was released but is still in the arena, unchanged
+ *               ·
  *               neither: the block was allocated after the snapshot began
  *   words       Int32: | table of notes | granules reported to the gauge |    Float64 from byte 8: | bytes of held blocks | … |
  *
@@ -39,12 +40,17 @@ export interface CopyOnWriteMemory {
   words: SharedArrayBuffer;
 }
 
-/** Creates the memory for the old bytes of one arena. A change cannot be refused when they are copied, so they may use spare pages. */
+/**
+ * Creates the memory for the old bytes of one arena. A change cannot be refused when they are copied, so they may use
+ * spare pages.
+ */
 export function createCopyOnWriteMemory(pool: PoolMemory): CopyOnWriteMemory {
   return { store: createArenaIn(pool, true), words: new SharedArrayBuffer(WORDS_BYTES) };
 }
 
-/** Keeps a shard's old blocks for one snapshot at a time. Call `begin`, `end`, then `clear`, under the shard's latch. */
+/**
+ * Keeps a shard's old blocks for one snapshot at a time. Call `begin`, `end`, then `clear`, under the shard's latch.
+ */
 export class CopyOnWriteStore implements CaptureSink {
   readonly store: Arena;
   private readonly live: Arena;
@@ -67,7 +73,9 @@ export class CopyOnWriteStore implements CaptureSink {
     live.captureSink = this;
   }
 
-  /** Returns an Arena over the store for another user on this thread. Its blocks do not count as those of the snapshot. */
+  /**
+   * Returns an Arena over the store for another user on this thread. Its blocks do not count as those of the snapshot.
+   */
   shareStore(): Arena {
     const store = new Arena(this.memory.store);
     store.accounts = this.counts;
@@ -100,7 +108,10 @@ export class CopyOnWriteStore implements CaptureSink {
     this.withdrawRequest();
   }
 
-  /** Announces a change that would keep `bytes` old bytes. If they exceed the gauge's bound, it is full until they fit or until `end`. */
+  /**
+   * Announces a change that would keep `bytes` old bytes. If they exceed the gauge's bound, it is full until they fit
+   * or until `end`.
+   */
   requestCapacity(bytes: number): void {
     const granules = granulesOf(bytes);
     this.withdrawRequest();

@@ -38,7 +38,10 @@ export class SnapshotMemoryGauge {
     if (granules > 0 && bound !== 0 && used > bound && this.onFull()) Atomics.add(words, at + TIMES, 1);
   }
 
-  /** Counts granules that a write needs, and calls `onFull`. Returns false, and does neither, if they are within the bound. */
+  /**
+   * Counts granules that a write needs, and calls `onFull`. Returns false, and does neither, if they are within the
+   * bound.
+   */
   request(granules: number): boolean {
     const { words, at } = this;
     const bound = words[at + BOUND];

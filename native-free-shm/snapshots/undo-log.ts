@@ -1,6 +1,6 @@
 /**
- * Undoes the changes of a script to one arena (rule "scripts can be undone", rule "announce before changing"). One object per thread
- * and arena; everything runs under one hold of the latch.
+ * Undoes the changes of a script to one arena (rule "scripts can be undone", rule "announce before changing"). One
+ * object per thread and arena; everything runs under one hold of the latch.
  *
  *   begin ──► allocations are noted, blocks that change are copied, blocks that are released are held ──► keep, or undo
  *
@@ -8,14 +8,17 @@
  *   slots    hash table: handle → number + 1; open addressing
  *   copies   old bytes, one after the other; those of long blocks have their own buffers
  *
- * If only a part of a longer block changes (a bucket of a table), its lines of 64 bytes are copied. A line is noted under the handle of a
- * block that would begin there. No other block can have this handle: the surrounding block is live all the time.
+ * If only a part of a longer block changes (a bucket of a table), its lines of 64 bytes are copied. A line is noted
+ * under the handle of a block that would begin there. No other block can have this handle: the surrounding block is
+ * live all the time.
  *
- * The arena's own bookkeeping is never restored: undo copies old bytes back and releases new blocks, keep releases held ones. Nothing is
- * allocated per block: most scripts change a few small blocks, and must cost little more than their changes.
+ * The arena's own bookkeeping is never restored: undo copies old bytes back and releases new blocks, keep releases held
+ * ones. Nothing is allocated per block: most scripts change a few small blocks, and must cost little more than their
+ * changes.
  *
  * Invariant 1: between begin and keep or undo no block that existed at begin becomes free, so old handles stay valid.
- * Invariant 2: after a block is FRESH or OLD none of its lines is copied; so a line always has its oldest bytes, and is restored last.
+ * Invariant 2: after a block is FRESH or OLD none of its lines is copied; so a line always has its oldest bytes, and is
+ *              restored last.
  * Invariant 3: the sink of an active snapshot sees the same changes as without an undo log; it sees releases at keep.
  */
 import type { Arena } from '../memory/arena.ts';
@@ -36,7 +39,10 @@ const LONG_BYTES = 64 * 1024;
 const KEPT_NOTES = 1 << 14;
 const KEPT_COPIES = 1 << 20;
 
-/** Records the changes to an arena from `begin` on, so that `undo` can revert them. The latch must be held until `keep` or `undo`. */
+/**
+ * Records the changes to an arena from `begin` on, so that `undo` can revert them. The latch must be held until `keep`
+ * or `undo`.
+ */
 export class UndoLog implements CaptureSink {
   private readonly arena: Arena;
   private sinkBefore: CaptureSink | null = null;
@@ -106,7 +112,10 @@ export class UndoLog implements CaptureSink {
     this.copies.copy(this.arena.buf[handle >>> SEGMENT_SHIFT], (handle & OFFSET_MASK) << 4, offset, offset + bytes);
   }
 
-  /** Releases the blocks with this state without charging an account: the accounts have the releases already, or the caller restores them. */
+  /**
+   * Releases the blocks with this state without charging an account: the accounts have the releases already, or the
+   * caller restores them.
+   */
   private releaseAll(state: number): void {
     const { accounts } = this.arena;
     this.arena.accounts = null;

@@ -6,8 +6,8 @@
  *   row t            0 ≤ t < threads   the counts of thread t         written by thread t only
  *   row threads + t                    its baseline, see reset()      written by any thread
  *
- * Invariant 1: a count has one writer. A reader sees a recent value: an aligned 8-byte access is one instruction on the 64-bit
- *              machines that Node runs on, so it is never torn (the language alone would not guarantee it).
+ * Invariant 1: a count has one writer. A reader sees a recent value: an aligned 8-byte access is one instruction on the
+ *              64-bit machines that Node runs on, so it is never torn (the language alone would not guarantee it).
  * Invariant 2: rows never share a cache line.
  * Invariant 3: a reset changes the baseline, never the count, so it cannot lose an increment.
  */

@@ -1,6 +1,6 @@
 /**
- * Removes what closed clients leave in shared memory: watches, requests of blocked clients, subscriptions. One client may leave a
- * hundred thousand, so they are removed in small steps, and the event loop runs after each millisecond.
+ * Removes what closed clients leave in shared memory: watches, requests of blocked clients, subscriptions. One client
+ * may leave a hundred thousand, so they are removed in small steps, and the event loop runs after each millisecond.
  *
  * Invariant 1: what waits here marks, wakes and reaches no client. It may still be counted.
  * Invariant 2: no latch is held between two steps.
@@ -11,8 +11,8 @@ import type { Latch } from './latch.ts';
 export type CleanupSteps = Iterator<boolean, void>;
 
 /**
- * Takes the latch that a step needs. Returns false if it is busy; this thread is then woken when it is free. Polling would rarely find the
- * latch of a busy shard free.
+ * Takes the latch that a step needs. Returns false if it is busy; this thread is then woken when it is free. Polling
+ * would rarely find the latch of a busy shard free.
  */
 export function latchFor(latch: Latch): boolean {
   // An operation of this thread may hold it. Then a later call succeeds.
@@ -48,15 +48,18 @@ export class DeferredCleanup {
     if (!this.isScheduled) this.runSlice();
   }
 
-  /** Adds a cleanup that starts in the next event loop iteration. Unlike `add`, it can be called by an operation, which holds latches. */
+  /**
+   * Adds a cleanup that starts in the next event loop iteration. Unlike `add`, it can be called by an operation, which
+   * holds latches.
+   */
   addInUnit(item: CleanupSteps): void {
     this.items.push(item);
     this.schedule();
   }
 
   /**
-   * Continues for one slice, also with items that met a busy latch. Called when this thread's doorbell rings, and periodically. Must not be
-   * called during an operation.
+   * Continues for one slice, also with items that met a busy latch. Called when this thread's doorbell rings, and
+   * periodically. Must not be called during an operation.
    */
   work(): void {
     if (this.busy.length > 0) {

@@ -11,9 +11,10 @@
  *     ▲ │ owner: compareExchange 0 → 1                    ▲
  *     │ └──────────► ASLEEP ──────────────────────────────┘  ring: exchange → 2 returned ASLEEP ⇒ notify
  *
- * Invariant 1: a ring is sticky. The word stays RUNG until the owner resets it, and the owner polls after every reset. So a poll that
- *              begins after ring() sees everything that the ringer published before ring().
- * Invariant 2: only the owner writes AWAKE and ASLEEP, and ASLEEP only by compare-exchange from AWAKE: it cannot miss a ring.
+ * Invariant 1: a ring is sticky. The word stays RUNG until the owner resets it, and the owner polls after every reset.
+ *              So a poll that begins after ring() sees everything that the ringer published before ring().
+ * Invariant 2: only the owner writes AWAKE and ASLEEP, and ASLEEP only by compare-exchange from AWAKE: it cannot miss a
+ *              ring.
  * Invariant 3: only the ringer that turns ASLEEP into RUNG pays for the notify (6–12 µs).
  *              The notify may arrive when the owner sleeps again: then the owner wakes and polls needlessly.
  * Invariant 4: at most one waitAsync of the owner is pending. It has no timeout (timed ones leak platform tasks).
@@ -22,7 +23,8 @@
 
 import timers from 'node:timers';
 
-// The program around an embedded server may replace these functions later, for its tests. And jsdom hides the global ones.
+// The program around an embedded server may replace these functions later, for its tests. And jsdom hides the global
+// ones.
 const { setImmediate, clearImmediate } = timers;
 
 export const DOORBELL_WORDS = 16;
@@ -59,8 +61,8 @@ export class Doorbell {
   }
 
   /**
-   * Wakes the owner. Any thread calls it after publishing work. Costs one load if already rung and one exchange if the owner is awake; only
-   * a sleeping owner is notified.
+   * Wakes the owner. Any thread calls it after publishing work. Costs one load if already rung and one exchange if the
+   * owner is awake; only a sleeping owner is notified.
    */
   ring(): void {
     const { words, index } = this;
@@ -69,8 +71,8 @@ export class Doorbell {
   }
 
   /**
-   * Calls `poll` soon, and then after every ring. The owner needs an event loop. While `poll` returns true it runs again in the next event
-   * loop iteration.
+   * Calls `poll` soon, and then after every ring. The owner needs an event loop. While `poll` returns true it runs
+   * again in the next event loop iteration.
    */
   listen(poll: () => boolean): void {
     if (this.listening) throw new Error('this doorbell has a listener');
@@ -92,8 +94,9 @@ export class Doorbell {
   }
 
   /**
-   * Blocks an owner without an event loop until the doorbell rings, for at most `timeoutMs`. The caller polls after every return. Returns
-   * true if it was rung since the last return, or woken by the late notify of an earlier ring, and false after a timeout.
+   * Blocks an owner without an event loop until the doorbell rings, for at most `timeoutMs`. The caller polls after
+   * every return. Returns true if it was rung since the last return, or woken by the late notify of an earlier ring,
+   * and false after a timeout.
    */
   waitSync(timeoutMs: number): boolean {
     const { words, index } = this;

@@ -1,11 +1,12 @@
 /*
- * Heartbeats: show that the event loops of all threads run. Taking a latch writes nothing here: latch-watch.ts compares the beats of
- * a latch's holder instead.
+ * Heartbeats: show that the event loops of all threads run. Taking a latch writes nothing here: latch-watch.ts compares
+ * the beats of a latch's holder instead.
  *
  * Layout (Int32Array words, HEARTBEAT_WORDS per thread number = one cache line, written by that thread):
  *
  *   word 0  number of beats (wraps)
- *   word 1  low 31 bits of the thread's clock in ms at its last beat, 0 = none yet, or it sleeps because there is nothing to do
+ *   word 1  low 31 bits of the thread's clock in ms at its last beat, 0 = none yet, or it sleeps because there is
+ *           nothing to do
  *   word 2  number of the thread's current task for log lines, 0 = unknown. Each beat sets it to 0.
  *
  * Invariant 1: a thread beats at the start of every batch, and in a long batch whenever it reads its clock again.
@@ -56,8 +57,8 @@ export class Heartbeats {
   }
 
   /**
-   * Returns the milliseconds since the last beat of a thread at the clock value `nowMs`. Returns 0 if there was none, if the thread is
-   * idle, or if the beat is later than `nowMs`.
+   * Returns the milliseconds since the last beat of a thread at the clock value `nowMs`. Returns 0 if there was none,
+   * if the thread is idle, or if the beat is later than `nowMs`.
    */
   ageMs(thread: number, nowMs: number): number {
     const last = Atomics.load(this.words, this.index + thread * HEARTBEAT_WORDS + 1);

@@ -1,6 +1,7 @@
 /*
- * Latch priority: prevents starvation. An operation that failed several times to get all its latches requests the one priority of the
- * process and marks these latches as wanted; new operations leave them to it. Tickets give priority in order of the requests.
+ * Latch priority: prevents starvation. An operation that failed several times to get all its latches requests the one
+ * priority of the process and marks these latches as wanted; new operations leave them to it. Tickets give priority in
+ * order of the requests.
  *
  * Layout (Int32Array words, LATCH_PRIORITY_WORDS in total; `index` is the first word, a multiple of 16):
  *
@@ -9,13 +10,16 @@
  *   2..15       unused
  *   16..79      thread number of ticket t at t & 63        written when the ticket is taken, cleared when its priority ends
  *
- * New operations read the word `wanted` in each latch's own cache line (latch.ts, word 3), which usually costs one plain read.
+ * New operations read the word `wanted` in each latch's own cache line (latch.ts, word 3), which usually costs one
+ * plain read.
  *
  * Invariant 1: a thread has at most one ticket. There are at most 63 threads, so two live tickets never share a slot.
- * Invariant 2: a thread writes its slot, then reads word 1; the thread with priority advances word 1, then reads the slot. Both are
- *              sequentially consistent: either the next thread sees that it has priority, or it is woken.
+ * Invariant 2: a thread writes its slot, then reads word 1; the thread with priority advances word 1, then reads the
+ *              slot. Both are sequentially consistent: either the next thread sees that it has priority, or it is
+ *              woken.
  * Invariant 3: only latches of the thread with priority are marked as wanted, and end() unmarks all of them.
- * Invariant 4: the thread with priority waits without latches. Only threads that read `wanted` before the mark, at most 62, overtake it.
+ * Invariant 4: the thread with priority waits without latches. Only threads that read `wanted` before the mark, at most
+ *              62, overtake it.
  *
  * Use, from the one place where a thread keeps waiting operations:
  *   if (!priority.request()) wait for the bell;  priority.want(latches, n);  if (!enqueueAll(latches, n, bell)) wait for the bell;
@@ -53,8 +57,8 @@ export class LatchPriority {
   }
 
   /**
-   * Returns true if this thread has priority. Otherwise it is queued and will be woken when it has priority; then call again. A ticket
-   * cannot be given back: if it is no longer needed, call end() as soon as request() returns true.
+   * Returns true if this thread has priority. Otherwise it is queued and will be woken when it has priority; then call
+   * again. A ticket cannot be given back: if it is no longer needed, call end() as soon as request() returns true.
    */
   request(): boolean {
     const { words, index } = this;
@@ -76,7 +80,10 @@ export class LatchPriority {
     return this.hasTicket;
   }
 
-  /** Makes new operations leave the first `count` of `latches` to this thread until end(). Needs priority. Can be called again with others. */
+  /**
+   * Makes new operations leave the first `count` of `latches` to this thread until end(). Needs priority. Can be called
+   * again with others.
+   */
   want(latches: readonly Latch[], count: number): void {
     if (!this.mine()) throw new Error(`thread ${this.me} marks latches without priority`);
     for (let i = 0; i < count; i++) {
@@ -87,8 +94,8 @@ export class LatchPriority {
   }
 
   /**
-   * Unmarks the latches, wakes the threads that left them, and passes the priority on. Needs priority. Best called right after getting all
-   * latches (the release then wakes those threads once), or when giving up.
+   * Unmarks the latches, wakes the threads that left them, and passes the priority on. Needs priority. Best called
+   * right after getting all latches (the release then wakes those threads once), or when giving up.
    */
   end(): void {
     if (!this.mine()) throw new Error(`thread ${this.me} ends a priority that it does not have`);

@@ -1,13 +1,14 @@
 /*
- * LatchWatch: finds threads that hold latches for long, for the log. Long work under a latch is not an error: others wait for it. The
- * watch only reads latch words and heartbeats, so taking a latch costs nothing extra.
+ * LatchWatch: finds threads that hold latches for long, for the log. Long work under a latch is not an error: others
+ * wait for it. The watch only reads latch words and heartbeats, so taking a latch costs nothing extra.
  *
- * A latch that was never released is an error, which only its holder can detect: each thread calls `heldByMe` where it must not hold
- * any, at the start of an event loop iteration.
+ * A latch that was never released is an error, which only its holder can detect: each thread calls `heldByMe` where it
+ * must not hold any, at the start of an event loop iteration.
  *
- * Invariant 1: a hold continues only while every check finds the thread with some latch and with the same number of beats: its event
- *              loop has not run since the first of these checks.
- * Invariant 2: a check adds at most MAX_STEP_MS, so the time of a stopped process (SIGSTOP, a sleeping laptop) does not count.
+ * Invariant 1: a hold continues only while every check finds the thread with some latch and with the same number of
+ *              beats: its event loop has not run since the first of these checks.
+ * Invariant 2: a check adds at most MAX_STEP_MS, so the time of a stopped process (SIGSTOP, a sleeping laptop) does not
+ *              count.
  */
 import type { Heartbeats } from './heartbeats.ts';
 import { type Latch, MAX_THREAD } from './latch.ts';
@@ -50,7 +51,10 @@ export class LatchWatch {
     this.firstReportMs = firstReportMs;
   }
 
-  /** Checks the latches. Call it several times a second, with `nowMs` from a clock that does not jump. Returns a hold to report, or null. */
+  /**
+   * Checks the latches. Call it several times a second, with `nowMs` from a clock that does not jump. Returns a hold to
+   * report, or null.
+   */
   check(nowMs: number): LongHold | null {
     const stepMs = Number.isNaN(this.lastCheckMs) ? 0 : Math.min(Math.max(nowMs - this.lastCheckMs, 0), MAX_STEP_MS);
     this.lastCheckMs = nowMs;

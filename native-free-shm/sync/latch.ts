@@ -1,6 +1,7 @@
 /*
- * Latch: one word that protects a shard. Its holder may read and write the shard's memory. No thread blocks on it: a thread tries,
- * spins for a moment, or registers and is woken by the release. Only after `admitReaders` may a new holder have to wait, for reads that have begun.
+ * Latch: one word that protects a shard. Its holder may read and write the shard's memory. No thread blocks on it: a
+ * thread tries, spins for a moment, or registers and is woken by the release. Only after `admitReaders` may a new
+ * holder have to wait, for reads that have begun.
  *
  * Layout (Int32Array words, LATCH_WORDS per latch = one cache line; `index` is the first word, a multiple of 16):
  *
@@ -12,17 +13,20 @@
  *   word 5  1 = threads without a latch may read the memory (reader-flags.ts)           a holder, once
  *   6..15   unused, so that two latches never share a line
  *
- * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before it.
- * Invariant 2: a waiter joins the waiting set *before* it ensures that the held word has WAITERS. The release exchanges the word before
- *              it reads the set. So after enqueue() returned false, a later release (or the end of the priority) wakes the thread.
+ * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before
+ *              it.
+ * Invariant 2: a waiter joins the waiting set *before* it ensures that the held word has WAITERS. The release exchanges
+ *              the word before it reads the set. So after enqueue() returned false, a later release (or the end of the
+ *              priority) wakes the thread.
  * Invariant 3: WAITERS is never set on a free word.
- * Invariant 4: only the thread with priority takes a latch whose `wanted` it has seen set; the others join the waiting set, which the
- *              end of the priority wakes.
- * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless wake-up, never a lost one.
+ * Invariant 4: only the thread with priority takes a latch whose `wanted` it has seen set; the others join the waiting
+ *              set, which the end of the priority wakes.
+ * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless
+ *              wake-up, never a lost one.
  * Invariant 6: the latch is not re-entrant and is never held across event loop iterations.
  *
- * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next acquirer's
- * compare-exchange that reads it.
+ * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
+ * acquirer's compare-exchange that reads it.
  */
 
 import { performance } from 'node:perf_hooks';
@@ -56,9 +60,9 @@ export class Latch {
   private readonly awaitReaders: () => void;
 
   /**
-   * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread number and has every
-   * thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop does not run. `awaitReaders` returns
-   * when no thread reads the memory without the latch.
+   * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread
+   * number and has every thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop
+   * does not run. `awaitReaders` returns when no thread reads the memory without the latch.
    */
   constructor(
     words: Int32Array,
@@ -78,7 +82,10 @@ export class Latch {
     this.awaitReaders = awaitReaders;
   }
 
-  /** Tries once, with one plain read and one compare-exchange. Returns false if the latch is held, or wanted by the thread with priority. */
+  /**
+   * Tries once, with one plain read and one compare-exchange. Returns false if the latch is held, or wanted by the
+   * thread with priority.
+   */
   tryAcquire(): boolean {
     const { words, index, me } = this;
     const wanted = words[index + WANTED];
@@ -87,14 +94,18 @@ export class Latch {
     return false;
   }
 
-  /** Calls tryAcquire, then spins for up to about `maxMicros` µs. Gives up early if the holder's event loop does not run. */
+  /**
+   * Calls tryAcquire, then spins for up to about `maxMicros` µs. Gives up early if the holder's event loop does not
+   * run.
+   */
   acquireSpin(maxMicros: number): boolean {
     return this.tryAcquire() || (maxMicros > 0 && this.spin(maxMicros));
   }
 
   /**
-   * Registers this thread in the waiting set and tries once more. Returns true if it got the latch. Otherwise the thread is woken when it
-   * should try again. The wake-up may be needless, and another thread may be faster: then enqueue again.
+   * Registers this thread in the waiting set and tries once more. Returns true if it got the latch. Otherwise the
+   * thread is woken when it should try again. The wake-up may be needless, and another thread may be faster: then
+   * enqueue again.
    */
   enqueue(): boolean {
     const { words, index, me } = this;
@@ -118,7 +129,10 @@ export class Latch {
     }
   }
 
-  /** Releases with one exchange, and wakes the waiting set if WAITERS was set. Throws if this thread is not the holder: the process must end. */
+  /**
+   * Releases with one exchange, and wakes the waiting set if WAITERS was set. Throws if this thread is not the holder:
+   * the process must end.
+   */
   release(): void {
     const { words, index } = this;
     const word = Atomics.exchange(words, index, 0);
@@ -151,7 +165,10 @@ export class Latch {
     return wanted !== 0 && wanted !== this.me;
   }
 
-  /** Tells the holder whether another thread waits for the latch or wants it. Costs two plain reads; does not see threads that only spin. */
+  /**
+   * Tells the holder whether another thread waits for the latch or wants it. Costs two plain reads; does not see
+   * threads that only spin.
+   */
   isSought(): boolean {
     return this.words[this.index] !== this.me || this.wantedByOther();
   }
@@ -161,7 +178,10 @@ export class Latch {
     Atomics.store(this.words, this.index + WANTED, this.me);
   }
 
-  /** Undoes want(), for latch-priority.ts. Wakes the threads that left the latch: on release if this thread holds it now, else immediately. */
+  /**
+   * Undoes want(), for latch-priority.ts. Wakes the threads that left the latch: on release if this thread holds it
+   * now, else immediately.
+   */
   unwant(): void {
     const { words, index } = this;
     Atomics.store(words, index + WANTED, 0);
@@ -219,14 +239,18 @@ export class Latch {
   }
 }
 
-/** Returns true if nobody holds the latch that begins at word `index`. It is for threads that never take it (reader-flags.ts). */
+/**
+ * Returns true if nobody holds the latch that begins at word `index`. It is for threads that never take it
+ * (reader-flags.ts).
+ */
 export function isLatchFree(words: Int32Array, index: number): boolean {
   return Atomics.load(words, index) === 0;
 }
 
 /**
- * Takes the first `count` of `latches`, all or none. They must be distinct and in ascending order of their shards, so that two spinning
- * operations never wait for each other. Returns -1 when all are held, else the index of the latch that stayed busy for `spinMicros`.
+ * Takes the first `count` of `latches`, all or none. They must be distinct and in ascending order of their shards, so
+ * that two spinning operations never wait for each other. Returns -1 when all are held, else the index of the latch
+ * that stayed busy for `spinMicros`.
  */
 export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinMicros: number): number {
   for (let i = 0; i < count; i++) {

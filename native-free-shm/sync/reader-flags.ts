@@ -1,6 +1,7 @@
 /*
- * ReaderFlags: lets threads that may die at any moment read memory that latches protect. Such a reader never takes a latch. It raises a flag
- * on a cache line of its own, so readers do not slow each other down, and a thread that takes a latch waits until the flags for it are down.
+ * ReaderFlags: lets threads that may die at any moment read memory that latches protect. Such a reader never takes a
+ * latch. It raises a flag on a cache line of its own, so readers do not slow each other down, and a thread that takes a
+ * latch waits until the flags for it are down.
  *
  * Layout (Int32Array words, READER_FLAGS_WORDS in all):
  *
@@ -11,9 +12,10 @@
  *   holder   take the latch ──► is a flag raised? ── yes ──► wait until it is lowered
  *
  * Invariant 1: both sides first store and then load, sequentially consistent. So at least one of them sees the other.
- * Invariant 2: a reader that finds the latch taken lowers its flag before it tries again. So holders have priority, and nobody waits in a circle.
- * Invariant 3: only the reader lowers its flag, or a thread that has proof of the reader's death. There is no timeout: a slow reader would go on
- *              in memory that changes.
+ * Invariant 2: a reader that finds the latch taken lowers its flag before it tries again. So holders have priority, and
+ *              nobody waits in a circle.
+ * Invariant 3: only the reader lowers its flag, or a thread that has proof of the reader's death. There is no timeout:
+ *              a slow reader would go on in memory that changes.
  */
 import { spinPause } from './spin-pause.ts';
 
@@ -48,7 +50,10 @@ export class ReaderFlags {
     if (reader >= this.words[IN_USE]) Atomics.store(this.words, IN_USE, reader + 1);
   }
 
-  /** Raises a flag for the latch with this number, or for ALL_LATCHES. The reader may read if it then finds these latches free. */
+  /**
+   * Raises a flag for the latch with this number, or for ALL_LATCHES. The reader may read if it then finds these
+   * latches free.
+   */
   raise(word: number, latch: number): void {
     if ((Atomics.exchange(this.words, word, latch + 1) & AWAITED) !== 0) Atomics.notify(this.words, word);
   }

@@ -16,12 +16,16 @@
  *   FIRST: the payload starts with 8 bytes: u32 bytes of the whole message, u32 0. Then the bytes of the fragment.
  *
  * Invariant 1: 0 ≤ head - tail ≤ capacity, in wrapping int32 arithmetic.
- * Invariant 2: the writer stores head atomically after all bytes of the records before it; the reader reads only below a head that it has
- *              loaded atomically. So it sees whole records, and everything else that the writer wrote before publishing.
- * Invariant 3: the reader stores tail after it has processed the bytes before it; the writer writes only into space below a loaded tail.
- * Invariant 4: a record, with header, is at most a quarter of the capacity. With its pad it fits whenever half the ring is free.
- * Invariant 5: a blocked writer sets `blocked`, then loads tail; the reader stores tail, then loads `blocked`. Both are sequentially
- *              consistent: no writer waits while half of the ring is free. The reader wakes it only then, not whenever it frees space.
+ * Invariant 2: the writer stores head atomically after all bytes of the records before it; the reader reads only below
+ *              a head that it has loaded atomically. So it sees whole records, and everything else that the writer
+ *              wrote before publishing.
+ * Invariant 3: the reader stores tail after it has processed the bytes before it; the writer writes only into space
+ *              below a loaded tail.
+ * Invariant 4: a record, with header, is at most a quarter of the capacity. With its pad it fits whenever half the ring
+ *              is free.
+ * Invariant 5: a blocked writer sets `blocked`, then loads tail; the reader stores tail, then loads `blocked`. Both are
+ *              sequentially consistent: no writer waits while half of the ring is free. The reader wakes it only then,
+ *              not whenever it frees space.
  * Invariant 6: fragments of one message are adjacent, with nothing but PAD between them.
  */
 import { copyInto } from '../bytes.ts';
@@ -83,7 +87,10 @@ export class RingWriter {
   private sentTotal = 0;
   private sentKind = 0;
 
-  /** A ring has only one writer. publish() rings `readerDoorbell`. Writer and reader have the same `maxMessageBytes`; longer messages throw. */
+  /**
+   * A ring has only one writer. publish() rings `readerDoorbell`. Writer and reader have the same `maxMessageBytes`;
+   * longer messages throw.
+   */
   constructor(memory: SharedArrayBuffer, readerDoorbell: Bell | null, maxMessageBytes: number) {
     this.control = new Int32Array(memory, 0, DATA_BYTE / 4);
     this.buf = Buffer.from(memory, DATA_BYTE);
@@ -100,8 +107,9 @@ export class RingWriter {
 
   /**
    * Appends a message of `kind` (0..RING_MAX_KIND) with the bytes source[start, end); it is visible after publish().
-   * Returns false if the ring is full. Earlier messages are then published, and the reader wakes the writer when there is free space. The
-   * caller must retry with the same message first: a part of a message over `maxWholeBytes` may be written already.
+   * Returns false if the ring is full. Earlier messages are then published, and the reader wakes the writer when there
+   * is free space. The caller must retry with the same message first: a part of a message over `maxWholeBytes` may be
+   * written already.
    */
   tryWrite(kind: number, source: Buffer, start: number, end: number): boolean {
     const total = end - start;
@@ -113,8 +121,8 @@ export class RingWriter {
   }
 
   /**
-   * Appends a message of `payloadBytes` (≤ maxWholeBytes). The caller writes all its bytes into `buf` from the returned offset (a multiple
-   * of 8) on, before it calls another method. Returns -1 if the ring is full, as in tryWrite.
+   * Appends a message of `payloadBytes` (≤ maxWholeBytes). The caller writes all its bytes into `buf` from the returned
+   * offset (a multiple of 8) on, before it calls another method. Returns -1 if the ring is full, as in tryWrite.
    */
   reserve(kind: number, payloadBytes: number): number {
     if (this.sentBytes !== 0) throw new Error('ring: another message is only partly written');
@@ -202,7 +210,10 @@ export class RingWriter {
   }
 }
 
-/** `buf` holds the message in [start, end). A message in one record is valid until the callback returns, a reassembled one stays valid. */
+/**
+ * `buf` holds the message in [start, end). A message in one record is valid until the callback returns, a reassembled
+ * one stays valid.
+ */
 export type OnRingMessage = (kind: number, buf: Buffer, start: number, end: number) => void;
 
 /** The reading end of a ring. It joins fragments and passes on whole messages, in order. */
@@ -239,8 +250,9 @@ export class RingReader {
   }
 
   /**
-   * Passes messages to `onMessage` until the ring is empty or `maxRecords` records (a fragment counts as one) are consumed. Returns the
-   * number of records consumed, which is below `maxRecords` only if the ring is empty. `onMessage` must not drain this ring or throw.
+   * Passes messages to `onMessage` until the ring is empty or `maxRecords` records (a fragment counts as one) are
+   * consumed. Returns the number of records consumed, which is below `maxRecords` only if the ring is empty.
+   * `onMessage` must not drain this ring or throw.
    */
   drain(onMessage: OnRingMessage, maxRecords = 0x7fffffff): number {
     if (this.draining) throw new Error('ring: drained from within, or after a message callback threw');

@@ -5,8 +5,8 @@
  *   log     records:  | kind | bytes of name | bytes of body | name | body | padding to 4 |
  *
  * Invariant 1: bytes before the end do not change within a generation. The end is stored after them.
- * Invariant 2: a full log is written again from its start, as the next generation. Threads that see a new generation read it from the
- *              start.
+ * Invariant 2: a full log is written again from its start, as the next generation. Threads that see a new generation
+ *              read it from the start.
  * Invariant 3: when `change` has returned, every thread that calls `sync` knows the change.
  */
 
@@ -41,7 +41,10 @@ export interface RecordReader {
   lasting(): Iterable<LogRecord>;
 }
 
-/** One thread's access to the log. `change` appends records, and `sync` passes those of other threads to this thread's reader. */
+/**
+ * One thread's access to the log. `change` appends records, and `sync` passes those of other threads to this thread's
+ * reader.
+ */
 export class SharedRecordLog {
   private readonly words: Int32Array;
   private readonly log: Buffer;
@@ -67,7 +70,10 @@ export class SharedRecordLog {
     underWordLock(words, LOCK, () => this.readOn());
   }
 
-  /** Reads new records, and runs `section` while no thread changes the log. So `section` may read bodies where `apply` has seen them. */
+  /**
+   * Reads new records, and runs `section` while no thread changes the log. So `section` may read bodies where `apply`
+   * has seen them.
+   */
   whileUnchanged<T>(section: () => T): T {
     return underWordLock(this.words, LOCK, () => {
       this.readOn();
@@ -76,8 +82,8 @@ export class SharedRecordLog {
   }
 
   /**
-   * Appends the records that `decide` returns, and reads them. Other threads see all of them or none. `decide` runs under the lock and sees
-   * all earlier records. Returns false, and changes nothing, if the log is full.
+   * Appends the records that `decide` returns, and reads them. Other threads see all of them or none. `decide` runs
+   * under the lock and sees all earlier records. Returns false, and changes nothing, if the log is full.
    */
   change(decide: () => readonly LogRecord[]): boolean {
     return underWordLock(this.words, LOCK, () => {

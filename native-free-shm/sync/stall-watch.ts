@@ -1,14 +1,15 @@
 /*
- * StallWatch: lets one thread find another that makes no progress. It only reads heartbeats and latch words, so it costs the watched
- * threads nothing.
+ * StallWatch: lets one thread find another that makes no progress. It only reads heartbeats and latch words, so it
+ * costs the watched threads nothing.
  *
- * Invariant 1: a stall continues only while every check finds the same number of beats. A thread that need not beat regularly counts only
- *              while every check finds it with a latch.
- * Invariant 2: a check adds at most MAX_STEP_MS. Time in which the watching thread did not run either (SIGSTOP, a paused virtual machine)
- *              says nothing about the others.
+ * Invariant 1: a stall continues only while every check finds the same number of beats. A thread that need not beat
+ *              regularly counts only while every check finds it with a latch.
+ * Invariant 2: a check adds at most MAX_STEP_MS. Time in which the watching thread did not run either (SIGSTOP, a
+ *              paused virtual machine) says nothing about the others.
  *
- * A thread that waits for a core stalls like any other, because its clients wait just as long. The watching thread mostly sleeps, so it
- * gets a core in time: with fifteen busy threads to a core, a command of a third of a second is a stall of five.
+ * A thread that waits for a core stalls like any other, because its clients wait just as long. The watching thread
+ * mostly sleeps, so it gets a core in time: with fifteen busy threads to a core, a command of a third of a second is a
+ * stall of five.
  */
 import type { Heartbeats } from './heartbeats.ts';
 import { type Latch, MAX_THREAD } from './latch.ts';

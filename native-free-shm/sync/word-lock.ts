@@ -17,7 +17,9 @@ const NAP_MS = 1;
 /** The number of attempts before the thread sleeps. They take about as long as one section. */
 const SPINS = 200;
 
-/** Takes the lock in words[index]. Use it for frequent sections, which should not create a closure. They must not throw. */
+/**
+ * Takes the lock in words[index]. Use it for frequent sections, which should not create a closure. They must not throw.
+ */
 export function lockWord(words: Int32Array, index: number): void {
   for (let spins = 0; spins < SPINS; spins++) {
     // An exchange that fails would take the cache line from the holder.

@@ -1,13 +1,15 @@
 /**
- * Moves the blocks of structures out of sparse slabs, in steps, so that these slabs become free. The shard's latch must be held during a step.
+ * Moves the blocks of structures out of sparse slabs, in steps, so that these slabs become free. The shard's latch must
+ * be held during a step.
  *
- * A walk is a nest of loops (`repeat`). When the budget of a step is spent, each loop notes its position and returns. The next step
- * begins at the top again, and each loop continues at its position. The data can change in any way between two steps.
+ * A walk is a nest of loops (`repeat`). When the budget of a step is spent, each loop notes its position and returns.
+ * The next step begins at the top again, and each loop continues at its position. The data can change in any way
+ * between two steps.
  *
- * Invariant 1: nothing is read through a position. It is a scan cursor, a rank, a count, or a handle that is only compared. So any number
- *              is safe in any loop; a wrong one only leaves blocks where they are.
- * Invariant 2: a move allocates and releases a block of the same size. So it cannot fail, changes no account, and captures see it like
- *              any other change.
+ * Invariant 1: nothing is read through a position. It is a scan cursor, a rank, a count, or a handle that is only
+ *              compared. So any number is safe in any loop; a wrong one only leaves blocks where they are.
+ * Invariant 2: a move allocates and releases a block of the same size. So it cannot fail, changes no account, and
+ *              captures see it like any other change.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -24,7 +26,9 @@ export type EntryMove = (entry: number) => number;
 /** Moves the blocks that an entry refers to. Returns true if the next step must continue. */
 export type ContentsMove = (entry: number) => boolean;
 
-/** The state of one walk over an arena. The methods that return a boolean return true if the next step must continue. */
+/**
+ * The state of one walk over an arena. The methods that return a boolean return true if the next step must continue.
+ */
 export class BlockMover {
   /** How many more blocks this step may visit. A step ends soon after it is spent. */
   budget = 0;
@@ -41,7 +45,10 @@ export class BlockMover {
 
   // ---- single blocks
 
-  /** Returns a copy of the block if it should move, else the block itself. The caller releases the old one after it has been replaced. */
+  /**
+   * Returns a copy of the block if it should move, else the block itself. The caller releases the old one after it has
+   * been replaced.
+   */
   copy(handle: number): number {
     const { arena } = this;
     this.budget--;
@@ -70,7 +77,10 @@ export class BlockMover {
     return next;
   };
 
-  /** Moves the block whose handle is in word `word` of `owner`, and updates that word. Returns the handle, which is 0 if there is no block. */
+  /**
+   * Moves the block whose handle is in word `word` of `owner`, and updates that word. Returns the handle, which is 0 if
+   * there is no block.
+   */
   moveAt(owner: number, word: number): number {
     const words = this.arena.i32[owner >>> SEGMENT_SHIFT];
     const at = ((owner & OFFSET_MASK) << 2) + word;
@@ -90,7 +100,10 @@ export class BlockMover {
 
   // ---- loops
 
-  /** Calls `step` with 0, and then with each position that it returns, until that is 0. It returns null if an inner loop was interrupted. */
+  /**
+   * Calls `step` with 0, and then with each position that it returns, until that is 0. It returns null if an inner loop
+   * was interrupted.
+   */
   repeat(step: (position: number) => number | null): boolean {
     let position = this.positions.pop() ?? 0;
     do {
@@ -117,12 +130,18 @@ export class BlockMover {
     if (this.positions.length > 0) this.positions.length = 0;
   }
 
-  /** Moves the nodes of a tree, but not its root. Without `moveEntry` the entries stay. Root 0 means that there is no tree. */
+  /**
+   * Moves the nodes of a tree, but not its root. Without `moveEntry` the entries stay. Root 0 means that there is no
+   * tree.
+   */
   moveTree(tree: OrderedTree, root: number, moveEntry?: EntryMove): boolean {
     return root !== 0 && this.repeat((cursor) => tree.moveLeaf(root, cursor, this, moveEntry));
   }
 
-  /** Moves the blocks of a table, but not its root. Without `moveEntry` the entries stay. Root 0 means that there is no table. */
+  /**
+   * Moves the blocks of a table, but not its root. Without `moveEntry` the entries stay. Root 0 means that there is no
+   * table.
+   */
   moveTable(table: HashTable, root: number, moveEntry?: EntryMove, moveContents?: ContentsMove): boolean {
     if (root !== 0) table.moveDirectory(root, this);
     return this.moveChains(table, root, moveEntry, moveContents);

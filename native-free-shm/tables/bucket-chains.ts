@@ -3,8 +3,8 @@
  *
  *   home bucket → overflow bucket → overflow bucket      each | tags 3 words | handles 12 words | next 1 word |
  *
- * `open` selects the chain on which the other methods work. `gather` collects a chain's entries and overflow buckets in private
- * arrays, `divide` and `fillGathered` write them back. Nothing is allocated per call.
+ * `open` selects the chain on which the other methods work. `gather` collects a chain's entries and overflow buckets in
+ * private arrays, `divide` and `fillGathered` write them back. Nothing is allocated per call.
  *
  * Invariant 1: the entries of a chain fill its buckets from the front: only the last bucket has free slots.
  * Invariant 2: an overflow bucket has at least one entry.
@@ -98,7 +98,10 @@ export class BucketChains {
     }
   }
 
-  /** Removes an entry and fills the gap with the chain's last one. Returns the number of overflow buckets freed (0 or 1). */
+  /**
+   * Removes an entry and fills the gap with the chain's last one. Returns the number of overflow buckets freed (0 or
+   * 1).
+   */
   remove(hash: number, entry: number): number {
     let block = this.home;
     let at = ((block & OFFSET_MASK) << 2) + this.homeWord;
@@ -208,7 +211,10 @@ export class BucketChains {
     this.collect();
   }
 
-  /** Adds another chain to the collected ones. Returns false if the entries do not fit into one home bucket and the collected overflow buckets. */
+  /**
+   * Adds another chain to the collected ones. Returns false if the entries do not fit into one home bucket and the
+   * collected overflow buckets.
+   */
   gatherMore(): boolean {
     this.collect();
     return this.entryCount <= SLOTS * (this.overflowCount + 1);
@@ -232,8 +238,8 @@ export class BucketChains {
   }
 
   /**
-   * Writes the collected entries back: those without hash bit `bit` to the open chain, the others to the empty bucket at word `word` of
-   * block `page`. Returns the number of overflow buckets freed.
+   * Writes the collected entries back: those without hash bit `bit` to the open chain, the others to the empty bucket
+   * at word `word` of block `page`. Returns the number of overflow buckets freed.
    */
   divide(bit: number, page: number, word: number): number {
     const { entries, segments } = this;

@@ -7,7 +7,8 @@
  *   first page        the same for 4, 8, … 4096 nodes
  *   entry             word `backWord` = position of its node in the heap
  *
- * All state is in the arena, under the shard's latch. The caller stores the expiry time in the entry; the heap keeps a copy to compare.
+ * All state is in the arena, under the shard's latch. The caller stores the expiry time in the entry; the heap keeps a
+ * copy to compare.
  *
  * Invariant 1: expiry(position) >= expiry((position - 1) >> 2) for every position > 0.
  * Invariant 2: the entry at a position has this position in its back word.
@@ -162,7 +163,10 @@ export class ExpiryHeap {
     return this.arena.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
-  /** Returns the bytes of root, directory and pages. It reads only the root and follows no handle, so it is safe without the latch. */
+  /**
+   * Returns the bytes of root, directory and pages. It reads only the root and follows no handle, so it is safe without
+   * the latch.
+   */
   bytes(root: number): number {
     const r = this.arena.i32[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
@@ -295,7 +299,10 @@ export class ExpiryHeap {
     }
   }
 
-  /** Frees what `count` entries do not need: all pages but one spare, the first page when the heap is empty. Allocates nothing. */
+  /**
+   * Frees what `count` entries do not need: all pages but one spare, the first page when the heap is empty. Allocates
+   * nothing.
+   */
   private dropCapacity(r: Int32Array, at: number, count: number): void {
     const pages = r[at + PAGES];
     if (pages > 1) {

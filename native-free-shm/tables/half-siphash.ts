@@ -1,9 +1,11 @@
 import { LastView } from '../bytes.ts';
 
 /**
- * HalfSipHash-1-3 with a 64-bit key and a 32-bit result: hashes keys safely against collision attacks, at about 1.5 ns per byte.
+ * HalfSipHash-1-3 with a 64-bit key and a 32-bit result: hashes keys safely against collision attacks, at about 1.5 ns
+ * per byte.
  *
- * Words are little endian; the last word has the length in its top byte. One compression round per word, three at the end.
+ * Words are little endian; the last word has the length in its top byte. One compression round per word, three at the
+ * end.
  */
 export class HalfSipHash {
   private readonly k0: number;

@@ -8,20 +8,20 @@
  *   entry              word 0 hash; word 1 bits 0..23 key bytes, bit 28: the key starts at the later of two offsets
  *   short entry        word 1 has bit 31; word 2 bits 24..31 key bytes; the key starts at byte 12, or at 20 with bit 28
  *
- * The table grows one bucket at a time (linear hashing). With n = mask + 1, buckets 0 … split-1 have been divided: bit n of the hash
- * decides whether their entries are in b or b + n. Buckets split … n-1 have not. A division or merge changes two buckets, so there
- * is never a pause, and memory follows the number of entries.
+ * The table grows one bucket at a time (linear hashing). With n = mask + 1, buckets 0 … split-1 have been divided: bit
+ * n of the hash decides whether their entries are in b or b + n. Buckets split … n-1 have not. A division or merge
+ * changes two buckets, so there is never a pause, and memory follows the number of entries.
  *
  * A table is a root handle; all state is in the arena, under the shard's latch.
  *
  * Invariant 1: there are mask + 1 + split buckets, split <= mask; none (mask 0, page 0) before the first insert.
  *              A directory exists exactly if there are more than 1024 of them.
- * Invariant 2: home(hash) = hash & mask if that is >= split, else hash & (2 mask + 1). An entry is in its home bucket or in the
- *              overflow chain of it, once.
+ * Invariant 2: home(hash) = hash & mask if that is >= split, else hash & (2 mask + 1). An entry is in its home bucket
+ *              or in the overflow chain of it, once.
  * Invariant 3: a slot is free exactly if its tag and its handle are 0; tag = top byte of the hash, 1 instead of 0.
  * Invariant 4: in a chain only the last bucket has free slots, and no overflow bucket is empty.
- * Invariant 5: a division needs no overflow bucket beyond those of the chain it divides; a merge that would need one is postponed.
- *              So only insert allocates: at most growthBytes(root, n) for n inserts.
+ * Invariant 5: a division needs no overflow bucket beyond those of the chain it divides; a merge that would need one is
+ *              postponed. So only insert allocates: at most growthBytes(root, n) for n inserts.
  */
 
 import { LastView } from '../bytes.ts';
@@ -89,7 +89,10 @@ export const BUCKET_FIELDS: readonly LayoutField[] = [
   { at: OVERFLOW, name: 'overflow', text: 'handle of the next bucket of the chain, 0 = none' },
 ];
 
-/** Operates on the hash tables of one arena. Each table is identified by its root handle; the caller allocates and frees the entries. */
+/**
+ * Operates on the hash tables of one arena. Each table is identified by its root handle; the caller allocates and frees
+ * the entries.
+ */
 export class HashTable {
   private readonly arena: Arena;
   private readonly segments: Int32Array[];
@@ -98,7 +101,10 @@ export class HashTable {
   private readonly keyWord: number;
   private readonly laterKeyWord: number;
 
-  /** `keyAt` and `laterKeyAt` are the byte offsets of the key without and with bit 28, unless the entry is short. Both are multiples of 4. */
+  /**
+   * `keyAt` and `laterKeyAt` are the byte offsets of the key without and with bit 28, unless the entry is short. Both
+   * are multiples of 4.
+   */
   constructor(arena: Arena, keyAt: number, laterKeyAt: number) {
     this.arena = arena;
     this.keyWord = keyAt >> 2;
@@ -107,11 +113,14 @@ export class HashTable {
     this.chains = new BucketChains(arena);
   }
 
-  /** Returns an upper bound of the bytes that `inserts` inserts allocate, not counting entries. `root` 0 means a new table. */
+  /**
+   * Returns an upper bound of the bytes that `inserts` inserts allocate, not counting entries. `root` 0 means a new
+   * table.
+   */
   growthBytes(root: number, inserts: number): number {
     const pages = root === 0 ? 0 : this.segments[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
-    // Each insert counts one overflow bucket and a quarter of a bucket. The growth of the first page (3 pages in total), the next page and the
-    // next directories count once.
+    // Each insert counts one overflow bucket and a quarter of a bucket. The growth of the first page (3 pages in
+    // total), the next page and the next directories count once.
     return (
       inserts * (BUCKET_BYTES + BUCKET_BYTES / 4) + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES
     );
@@ -145,7 +154,8 @@ export class HashTable {
     for (;;) {
       for (let group = 0; group < 3; group++) {
         const differing = words[at + group] ^ tags;
-        // This sets the high bit of each byte of `differing` that is 0 (and perhaps of a 1 above it: the hash word rules that out).
+        // This sets the high bit of each byte of `differing` that is 0 (and perhaps of a 1 above it: the hash word
+        // rules that out).
         let hits = (differing - LOW_BITS) & ~differing & HIGH_BITS;
         while (hits !== 0) {
           const slot = (31 - Math.clz32(hits & -hits)) >> 3;
@@ -179,7 +189,9 @@ export class HashTable {
     return page + ((home & (PAGE_BUCKETS - 1)) << 2);
   }
 
-  /** Returns the first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess. */
+  /**
+   * Returns the first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess.
+   */
   likelyIn(bucket: number, hash: number): number {
     const words = this.segments[bucket >>> SEGMENT_SHIFT];
     if (words === undefined) return 0;
@@ -304,8 +316,8 @@ export class HashTable {
   }
 
   /**
-   * Creates buckets for `entries` entries that will come, up to `steps` per call. Returns true if there is more to do. Empty buckets divide
-   * without moving entries.
+   * Creates buckets for `entries` entries that will come, up to `steps` per call. Returns true if there is more to do.
+   * Empty buckets divide without moving entries.
    */
   prepareStep(root: number, entries: number, steps: number): boolean {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -320,9 +332,9 @@ export class HashTable {
   }
 
   /**
-   * Visits the entries of one home bucket and of the bucket divided off it. `cursor` 0 starts; returns the next cursor (0 … 2^32 - 1), 0 at
-   * the end. An entry that is present during the whole scan is visited at least once, even if the table grows or shrinks: the cursor counts
-   * in reversed binary. `visit` must not change the table.
+   * Visits the entries of one home bucket and of the bucket divided off it. `cursor` 0 starts; returns the next cursor
+   * (0 … 2^32 - 1), 0 at the end. An entry that is present during the whole scan is visited at least once, even if the
+   * table grows or shrinks: the cursor counts in reversed binary. `visit` must not change the table.
    */
   scan(root: number, cursor: number, visit: (entry: number) => void): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -352,7 +364,10 @@ export class HashTable {
     mover.moveAt(root, DIRECTORY);
   }
 
-  /** Returns a random entry, or 0 if the table is empty. All entries have the same chance, except in chains of more than 28. */
+  /**
+   * Returns a random entry, or 0 if the table is empty. All entries have the same chance, except in chains of more than
+   * 28.
+   */
   randomEntry(root: number, random32: () => number): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
@@ -375,8 +390,9 @@ export class HashTable {
   }
 
   /**
-   * Fills `into` with up to `max` entries of a random bucket and, if it has fewer, of the next ones. Returns their number, at least 1 unless the
-   * table is empty. Much cheaper than `randomEntry` for each, because every bucket is a cache miss.
+   * Fills `into` with up to `max` entries of a random bucket and, if it has fewer, of the next ones. Returns their
+   * number, at least 1 unless the table is empty. Much cheaper than `randomEntry` for each, because every bucket is a
+   * cache miss.
    */
   sampleEntries(root: number, random: number, into: Int32Array, max: number): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -401,8 +417,8 @@ export class HashTable {
   }
 
   /**
-   * Frees a table that is no longer in use, up to `budget` buckets per call. The caller frees the entries in `visit`. Returns false when
-   * everything is freed, including the root.
+   * Frees a table that is no longer in use, up to `budget` buckets per call. The caller frees the entries in `visit`.
+   * Returns false when everything is freed, including the root.
    */
   releaseStep(root: number, budget: number, visit: (entry: number) => void): boolean {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -426,8 +442,8 @@ export class HashTable {
   }
 
   /**
-   * Returns the bytes of root, directory, pages and overflow buckets, without entries. It reads only the root and follows no handle, so it is
-   * safe without the latch.
+   * Returns the bytes of root, directory, pages and overflow buckets, without entries. It reads only the root and
+   * follows no handle, so it is safe without the latch.
    */
   bytes(root: number): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -532,7 +548,10 @@ export class HashTable {
     }
   }
 
-  /** Merges the last bucket into the one it was divided off. Returns false if that is postponed because it would need a block. */
+  /**
+   * Merges the last bucket into the one it was divided off. Returns false if that is postponed because it would need a
+   * block.
+   */
   private merge(r: Int32Array, at: number): boolean {
     let level = r[at + MASK] + 1;
     let split = r[at + SPLIT];

@@ -1,25 +1,29 @@
 /**
- * Counted B+ tree in an arena: elements (key f64, entry int32) in order of their keys; the owner's tie-break orders equal keys.
- * Finds elements by key and by rank, and returns the rank of an element.
+ * Counted B+ tree in an arena: elements (key f64, entry int32) in order of their keys; the owner's tie-break orders
+ * equal keys. Finds elements by key and by rank, and returns the rank of an element.
  *
  *   root (32 bytes)      count, top node, height, first and last leaf, numbers of nodes                  TREE_ROOT_FIELDS
  *   inner (1024 bytes)   | n - - - | 50 first keys f64 | 50 first entries | 50 child handles | 50 element counts |
  *   leaf (768 bytes)     | n capacity previous next | `capacity` keys f64 | `capacity` entries |  capacity 62; a single leaf starts at 4
  *
- *   12 bytes per element in a full leaf; 12.7 in total after ascending or descending inserts (a split at an end of the tree leaves
+ *   12 bytes per element in a full leaf; 12.7 in total after ascending or descending inserts (a split at an end of the
+ *   tree leaves
  *   the full node full), about 18.5 after random ones.
  *
- * A tree is a root handle; all state but the cursor is in the arena, under the shard's latch. The owner sets its probe (the value that
- * tie.compare compares with) before each call that takes a key. The tree never reads an entry. The cursor is valid until the next
- * change of its tree, or the next seek in any tree of this object.
+ * A tree is a root handle; all state but the cursor is in the arena, under the shard's latch. The owner sets its probe
+ * (the value that tie.compare compares with) before each call that takes a key. The tree never reads an entry. The
+ * cursor is valid until the next change of its tree, or the next seek in any tree of this object.
  *
- * Invariant 1: all leaves are `height` inner nodes below the top; they are linked in order, 0 at both ends. No node is empty;
- *              an empty tree has top 0. If the top is an inner node, it has at least two children.
- * Invariant 2: slot i of an inner node has child i, the number of elements below it, and the key and entry of the first of these.
+ * Invariant 1: all leaves are `height` inner nodes below the top; they are linked in order, 0 at both ends. No node is
+ *              empty; an empty tree has top 0. If the top is an inner node, it has at least two children.
+ * Invariant 2: slot i of an inner node has child i, the number of elements below it, and the key and entry of the first
+ *              of these.
  * Invariant 3: elements are strictly ascending by (key, tie-break).
- * Invariant 4: a removal merges its leaf (then its parent, and so on) with a neighbour under the same parent if both together fill at
- *              most three quarters of a node; so two such neighbours fill more, or nothing has been removed from them.
- * Invariant 5: only create and insert allocate: at most growthBytes(n, root) for n inserts. Every change of a block is announced.
+ * Invariant 4: a removal merges its leaf (then its parent, and so on) with a neighbour under the same parent if both
+ *              together fill at most three quarters of a node; so two such neighbours fill more, or nothing has been
+ *              removed from them.
+ * Invariant 5: only create and insert allocate: at most growthBytes(n, root) for n inserts. Every change of a block is
+ *              announced.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -60,7 +64,10 @@ import {
 
 export type { TieBreak } from './tree-nodes.ts';
 
-/** Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's cursor. */
+/**
+ * Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's
+ * cursor.
+ */
 export class OrderedTree extends TreeNodes {
   /** These fields are the cursor. */
   private leaf = 0;
@@ -167,7 +174,10 @@ export class OrderedTree extends TreeNodes {
     return entry;
   }
 
-  /** Changes the entry of the element (key, probe); the old entry must still be readable. Throws if the element is absent. */
+  /**
+   * Changes the entry of the element (key, probe); the old entry must still be readable. Throws if the element is
+   * absent.
+   */
   replaceEntry(root: number, key: number, entry: number): void {
     const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
     const index = leaf === 0 ? 0 : this.indexIn(leaf, key, false);
@@ -274,8 +284,8 @@ export class OrderedTree extends TreeNodes {
   // ---- the whole tree
 
   /**
-   * Frees a tree that is no longer in use, up to `budget` leaves per call, without reading entries. Returns false when everything is freed,
-   * including the root.
+   * Frees a tree that is no longer in use, up to `budget` leaves per call, without reading entries. Returns false when
+   * everything is freed, including the root.
    */
   releaseStep(root: number, budget: number): boolean {
     const { arena, i32, pathNode } = this;
@@ -315,8 +325,9 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Returns an upper bound of the bytes that `inserts` inserts allocate in the tree `root`, where 0 means a new tree. Without `root` the
-   * bound holds for any tree. That is much more for many inserts, because each could meet another full leaf.
+   * Returns an upper bound of the bytes that `inserts` inserts allocate in the tree `root`, where 0 means a new tree.
+   * Without `root` the bound holds for any tree. That is much more for many inserts, because each could meet another
+   * full leaf.
    */
   growthBytes(inserts: number, root?: number): number {
     let fullNodes = inserts;
@@ -327,7 +338,8 @@ export class OrderedTree extends TreeNodes {
       const rootAt = (root & OFFSET_MASK) << 2;
       fullNodes = Math.min(inserts, r[rootAt + LEAVES] + r[rootAt + INNERS]);
     }
-    // A node that has split takes half its capacity in inserts until it splits again. A split at the end leaves two such nodes.
+    // A node that has split takes half its capacity in inserts until it splits again. A split at the end leaves two
+    // such nodes.
     const splits = fullNodes + Math.ceil(inserts / (LEAF_HALF / 2));
     return (
       ROOT_BYTES + 64 + 160 + 384 + 2 * LEAF_BYTES + splits * (LEAF_BYTES + INNER_BYTES) + MAX_HEIGHT * INNER_BYTES
@@ -355,9 +367,9 @@ export class OrderedTree extends TreeNodes {
   // ---- defragmentation
 
   /**
-   * Moves one leaf, the nodes above it and its entries out of sparse slabs. `cursor` 0 starts; returns the next cursor, 0 at the end. It goes
-   * from the last entry to the first, so that appending cannot prolong the walk, and stops inside the leaf when the mover's budget is spent.
-   * `moveEntry` must not use this object.
+   * Moves one leaf, the nodes above it and its entries out of sparse slabs. `cursor` 0 starts; returns the next cursor,
+   * 0 at the end. It goes from the last entry to the first, so that appending cannot prolong the walk, and stops inside
+   * the leaf when the mover's budget is spent. `moveEntry` must not use this object.
    */
   moveLeaf(root: number, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
     const count = this.count(root);
@@ -385,7 +397,10 @@ export class OrderedTree extends TreeNodes {
     else this.setWord(words[at + NEXT], PREVIOUS, leaf);
   }
 
-  /** Moves the entries of the leaf at the end of the path, from index `last` down, and at least one. Returns how many are left. */
+  /**
+   * Moves the entries of the leaf at the end of the path, from index `last` down, and at least one. Returns how many
+   * are left.
+   */
   private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
     const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
@@ -531,8 +546,8 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Removes the path's child at `depth` from its node, and frees nodes that become empty. Returns the depth of the node that lost a slot
-   * and has others, or -1 if the tree is empty.
+   * Removes the path's child at `depth` from its node, and frees nodes that become empty. Returns the depth of the node
+   * that lost a slot and has others, or -1 if the tree is empty.
    */
   private removeChild(r: Int32Array, rootAt: number, depth: number): number {
     const { arena, i32, f64, pathNode, pathAt } = this;
@@ -554,7 +569,10 @@ export class OrderedTree extends TreeNodes {
     return -1;
   }
 
-  /** Merges the path's shrunken node at `depth` with a neighbour, then the nodes above. The depth of the leaf is the path's length. */
+  /**
+   * Merges the path's shrunken node at `depth` with a neighbour, then the nodes above. The depth of the leaf is the
+   * path's length.
+   */
   private mergeUpwards(r: Int32Array, rootAt: number, depth: number): void {
     const { arena, i32, pathNode, pathAt } = this;
     for (; depth > 0; depth--) {

@@ -35,7 +35,9 @@ export const FIRSTS = HEADER_WORDS + INNER_CAPACITY * 2;
 export const CHILDREN = FIRSTS + INNER_CAPACITY;
 export const COUNTS = CHILDREN + INNER_CAPACITY;
 
-/** Two neighbours have more than 37 of 50 slots filled, so a level has at most 1 / 18 of the nodes below it, plus one. */
+/**
+ * Two neighbours have more than 37 of 50 slots filled, so a level has at most 1 / 18 of the nodes below it, plus one.
+ */
 export const MAX_HEIGHT = 16;
 
 export const TREE_ROOT_FIELDS: readonly LayoutField[] = [
@@ -50,7 +52,10 @@ export const TREE_ROOT_FIELDS: readonly LayoutField[] = [
 
 /** Orders elements with equal keys. The owner sets the probe before the call. */
 export interface TieBreak {
-  /** Returns a negative number if `entry` comes before the probe, 0 if it is the probed element, and a positive number if it comes after. */
+  /**
+   * Returns a negative number if `entry` comes before the probe, 0 if it is the probed element, and a positive number
+   * if it comes after.
+   */
   compare(entry: number): number;
 }
 
@@ -60,7 +65,10 @@ export class TreeNodes {
   protected readonly i32: Int32Array[];
   protected readonly f64: Float64Array[];
   private readonly tie: TieBreak;
-  /** The path of the last descent: inner nodes from the top, the child taken in each, their number, elements before the leaf. */
+  /**
+   * The path of the last descent: inner nodes from the top, the child taken in each, their number, elements before the
+   * leaf.
+   */
   protected readonly pathNode = new Int32Array(MAX_HEIGHT);
   protected readonly pathAt = new Int32Array(MAX_HEIGHT);
   protected depth = 0;
@@ -131,7 +139,9 @@ export class TreeNodes {
     return node;
   }
 
-  /** Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too. */
+  /**
+   * Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too.
+   */
   protected indexIn(leaf: number, key: number, after: boolean): number {
     const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
@@ -239,7 +249,10 @@ export class TreeNodes {
     toWords[toAt + FILLED] = slot;
   }
 
-  /** Inserts `child`, `height` levels above the leaves, into a node with a free slot. The caller has announced the change. */
+  /**
+   * Inserts `child`, `height` levels above the leaves, into a node with a free slot. The caller has announced the
+   * change.
+   */
   protected putChild(node: number, slot: number, child: number, height: number): void {
     const words = this.i32[node >>> SEGMENT_SHIFT];
     const at = (node & OFFSET_MASK) << 2;
@@ -323,7 +336,9 @@ export class TreeNodes {
     }
   }
 
-  /** Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist. */
+  /**
+   * Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist.
+   */
   protected filledBoth(parent: number, slot: number): number {
     const words = this.i32[parent >>> SEGMENT_SHIFT];
     const at = (parent & OFFSET_MASK) << 2;

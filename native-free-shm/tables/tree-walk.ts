@@ -1,4 +1,7 @@
-/** Walks the elements of an OrderedTree in order, through a view of its blocks. The tree must not change in that view meanwhile. */
+/**
+ * Walks the elements of an OrderedTree in order, through a view of its blocks. The tree must not change in that view
+ * meanwhile.
+ */
 import type { BlockView } from '../snapshots/block-view.ts';
 
 const COUNT = 0;

@@ -1,6 +1,7 @@
 /**
- * The types of the replies of the core's commands (see ResultType). Nothing reads them at run time, so they are not part of the families'
- * tables, which every thread loads. The types of `server.db` are made from them, and a test compares them with real replies.
+ * The types of the replies of the core's commands (see ResultType). Nothing reads them at run time, so they are not
+ * part of the families' tables, which every thread loads. The types of `server.db` are made from them, and a test
+ * compares them with real replies.
  */
 import type { ResultType } from '../engine/api/spec/spec.ts';
 

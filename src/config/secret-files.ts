@@ -1,12 +1,16 @@
-/** Passwords that come from files (`fileOf`), as containers and systemd hand them over. So they stand in no command line and no configuration. */
+/**
+ * Passwords that come from files (`fileOf`), as containers and systemd hand them over. So they stand in no command line
+ * and no configuration.
+ */
 import { resolve } from 'node:path';
 import type { SettingValue } from './settings-codec.ts';
 import { SETTINGS, type SettingName } from './settings-table.ts';
 import { fileText, fromByteString } from './settings-words.ts';
 
 /**
- * Sets each password in `values` whose file is named there. A relative path starts at `dir`. `readFile` throws like fs.readFileSync.
- * Returns an error for each file that cannot be used. The start must end then, because the server would be open to everybody.
+ * Sets each password in `values` whose file is named there. A relative path starts at `dir`. `readFile` throws like
+ * fs.readFileSync. Returns an error for each file that cannot be used. The start must end then, because the server
+ * would be open to everybody.
  */
 export function readSecretFiles(
   values: Map<SettingName, SettingValue>,

@@ -1,4 +1,7 @@
-/** What a setting is, and the functions with which the tables of the core and of features define them. README.md shows how to add one. */
+/**
+ * What a setting is, and the functions with which the tables of the core and of features define them. README.md shows
+ * how to add one.
+ */
 import type { Codec, ParseContext, SettingValue } from './settings-codec.ts';
 import { EnumCodec, IntegerCodec, Refusal, TextCodec, YesNoCodec } from './settings-codec.ts';
 
@@ -7,7 +10,10 @@ export interface SettingOptions {
   readonly alias?: string;
   /** Default of a server without a configuration file, if it differs. */
   readonly defaultWithoutFile?: string;
-  /** True if something reads it. All other settings are accepted and shown only, and the log names those that differ from the default. */
+  /**
+   * True if something reads it. All other settings are accepted and shown only, and the log names those that differ
+   * from the default.
+   */
   readonly implemented?: boolean;
   /** CONFIG SET refuses it ("immutable"). */
   readonly atStart?: boolean;
@@ -17,7 +23,10 @@ export interface SettingOptions {
   readonly isHidden?: boolean;
   /** Logs never show the value. */
   readonly isSecret?: boolean;
-  /** The name of a secret setting. The start reads its value from the file that this one names, and CONFIG REWRITE then leaves it out. */
+  /**
+   * The name of a secret setting. The start reads its value from the file that this one names, and CONFIG REWRITE then
+   * leaves it out.
+   */
   readonly fileOf?: string;
   /** The value names a file or directory: CONFIG SET reads it again, even if the name stays the same. */
   readonly namesFile?: boolean;
@@ -40,8 +49,8 @@ export interface SettingOptions {
   /** CONFIG REWRITE keeps its lines as they are. */
   readonly keepsLines?: boolean;
   /**
-   * The feature that it needs, if this version lacks it and users rely on the setting for safety. Ignoring it would be dangerous, so any
-   * value but the default stops the start, and CONFIG SET refuses it.
+   * The feature that it needs, if this version lacks it and users rely on the setting for safety. Ignoring it would be
+   * dangerous, so any value but the default stops the start, and CONFIG SET refuses it.
    */
   readonly missingFeature?: string;
 }

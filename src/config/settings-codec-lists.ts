@@ -1,4 +1,6 @@
-/** Codecs for settings with several words or letters: save points, buffer limits, addresses, event classes and so on. */
+/**
+ * Codecs for settings with several words or letters: save points, buffer limits, addresses, event classes and so on.
+ */
 import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.ts';
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { joinWords, memoryText, parseLooseInteger, parseMemory } from './settings-words.ts';
@@ -9,7 +11,10 @@ function isEmptyList(words: string[]): boolean {
   return words.length === 0 || (words.length === 1 && words[0] === '');
 }
 
-/** Parses "seconds changes" pairs. In a file the first line replaces the default, further lines add pairs, and "" empties the list. */
+/**
+ * Parses "seconds changes" pairs. In a file the first line replaces the default, further lines add pairs, and ""
+ * empties the list.
+ */
 export class SavePointsCodec extends WordsCodec {
   readonly accepts = 'pairs of seconds and changes, or ""';
   parse(words: string[], context: ParseContext): string | Refusal {
@@ -101,11 +106,16 @@ export class OomScoresCodec extends WordsCodec {
   }
 }
 
-/** Letters of notify-keyspace-events in their display order. No event has `d` (modules) or `a` (arrays), because no such key can exist. */
+/**
+ * Letters of notify-keyspace-events in their display order. No event has `d` (modules) or `a` (arrays), because no such
+ * key can exist.
+ */
 const EVENT_LETTERS = 'g$lshzxetdanocKEm';
 /** What `A` stands for. It also includes `a`, but the letters of Redis 7 are enough to be shown as `A`. */
 const ALL_EVENTS = EVENT_LETTERS.slice(0, 10);
-/** The channels of Redis 8.8 for the fields of hashes. Their subscribers would wait in vain, so the letters are refused. */
+/**
+ * The channels of Redis 8.8 for the fields of hashes. Their subscribers would wait in vain, so the letters are refused.
+ */
 const SUBKEY_LETTERS = 'STIV';
 
 /** The codec of notify-keyspace-events. The value has each letter once, in a fixed order, with `A` where it fits. */

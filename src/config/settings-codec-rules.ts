@@ -1,4 +1,7 @@
-/** Codecs for rules about some keys: durability-rule, memory-rule and history-rule. A rule begins with a key pattern, or `db:<number>`. */
+/**
+ * Codecs for rules about some keys: durability-rule, memory-rule and history-rule. A rule begins with a key pattern, or
+ * `db:<number>`.
+ */
 import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.ts';
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { parseMemory, quoteWord } from './settings-words.ts';

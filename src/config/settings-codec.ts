@@ -15,7 +15,9 @@ export class Refusal {
 }
 
 export interface ParseContext {
-  /** The old value. Settings with several parts (client-output-buffer-limit) keep the parts that a line does not name. */
+  /**
+   * The old value. Settings with several parts (client-output-buffer-limit) keep the parts that a line does not name.
+   */
   previous: SettingValue;
   /** True while the file and the options of the start are read. Then repeated lines add to a list. */
   starting: boolean;
@@ -75,7 +77,10 @@ export class YesNoCodec extends NumberCodec {
   }
 }
 
-/** Parses `yes` and `no`, and takes a list of `parts` for `yes`: Redis can turn these on one by one, and Skein only together. */
+/**
+ * Parses `yes` and `no`, and takes a list of `parts` for `yes`: Redis can turn these on one by one, and Skein only
+ * together.
+ */
 export class YesNoOrPartsCodec extends YesNoCodec {
   override readonly manyWords = true;
   readonly #parts: readonly string[];
@@ -218,7 +223,10 @@ export class IntegerCodec extends NumberCodec {
     const isSize = this.#form === 'memory' || (this.#form === 'memory or percent' && (value as number) >= 0);
     return [{ words: isSize ? memoryText(this.#exact(value as number)) : this.format(value), force }];
   }
-  /** Converts a value to a bigint. A double cannot hold the 64-bit limits, so the next higher double stands for the limit. */
+  /**
+   * Converts a value to a bigint. A double cannot hold the 64-bit limits, so the next higher double stands for the
+   * limit.
+   */
   #exact(value: number): bigint {
     const exact = BigInt(value);
     return exact > this.#range.max ? this.#range.max : exact;

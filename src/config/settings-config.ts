@@ -16,9 +16,15 @@ export interface ConfigSetContext {
   loading: boolean;
   /** Returns the real path of a directory that is given relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
-  /** Applies changes that are already in the store. Returns null, or why that is impossible. `undo` is for a failure that shows later. */
+  /**
+   * Applies changes that are already in the store. Returns null, or why that is impossible. `undo` is for a failure
+   * that shows later.
+   */
   apply(names: readonly string[], undo: () => void): string | null;
-  /** Asks the acceptor, as the last step, to listen elsewhere or to change the workers. `undo` restores all old values if it cannot. */
+  /**
+   * Asks the acceptor, as the last step, to listen elsewhere or to change the workers. `undo` restores all old values
+   * if it cannot.
+   */
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
 }
 
@@ -64,7 +70,10 @@ interface Wanted {
   words: string[];
 }
 
-/** The type of globMatch (src/storage/keyspace/patterns/glob.ts). Imports from there are not allowed, so the caller passes it. */
+/**
+ * The type of globMatch (src/storage/keyspace/patterns/glob.ts). Imports from there are not allowed, so the caller
+ * passes it.
+ */
 export type GlobMatch = (
   pattern: Uint8Array,
   ps: number,
@@ -75,7 +84,10 @@ export type GlobMatch = (
   nocase: boolean,
 ) => boolean;
 
-/** Returns the names and values that match any pattern, in the order of the patterns and of the table. A name without wildcards stays as written. */
+/**
+ * Returns the names and values that match any pattern, in the order of the patterns and of the table. A name without
+ * wildcards stays as written.
+ */
 export function configGet(store: SettingsStore, patterns: readonly string[], globMatch: GlobMatch): [string, string][] {
   const found = new Map<string, [string, string]>();
   const show = (setting: KnownSetting, shownName: string): void => {
@@ -105,8 +117,8 @@ export function failed(name: string, reason: string): string {
 }
 
 /**
- * Sets all pairs or none. Returns null, or the text of the error reply. `apply` is called for each changed setting after the store has all
- * new values. If it refuses one, all old values are restored and applied again.
+ * Sets all pairs or none. Returns null, or the text of the error reply. `apply` is called for each changed setting
+ * after the store has all new values. If it refuses one, all old values are restored and applied again.
  */
 export function configSet(
   store: SettingsStore,

@@ -1,6 +1,6 @@
 /**
- * Reads the settings of a start, as Redis does: the configuration file, then standard input (`-`), then options (`--name value …`). They
- * form one text with continuous line numbers, and later lines win.
+ * Reads the settings of a start, as Redis does: the configuration file, then standard input (`-`), then options
+ * (`--name value …`). They form one text with continuous line numbers, and later lines win.
  */
 import { resolve } from 'node:path';
 import { nearestWord } from './nearest-word.ts';
@@ -83,7 +83,10 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   return line;
 }
 
-/** Returns the command line without the values of secret settings, or null if it has none. `args` are without node and the script. */
+/**
+ * Returns the command line without the values of secret settings, or null if it has none. `args` are without node and
+ * the script.
+ */
 export function redactCommandLine(args: readonly string[]): string | null {
   const { configFile, options } = parseCommandLine(args);
   const lines = options.split('\n').map((line) => splitWords(line) ?? []);
@@ -111,8 +114,8 @@ const SYSTEM_ERRORS: Record<string, string> = {
 };
 
 /**
- * Reads all settings for these command line arguments. Throws SettingsError. With a configuration file the defaults are Redis's; without
- * one they suit a first try: an append-only file in ./data, and connections from this machine only.
+ * Reads all settings for these command line arguments. Throws SettingsError. With a configuration file the defaults are
+ * Redis's; without one they suit a first try: an append-only file in ./data, and connections from this machine only.
  */
 export function loadSettings(args: readonly string[], sources: SettingsSources): LoadedSettings {
   const line = parseCommandLine(args);
@@ -167,7 +170,9 @@ class Start {
     }
   }
 
-  /** Applies all lines, and notes those that it refuses. `origin` returns where a line comes from, for error messages. */
+  /**
+   * Applies all lines, and notes those that it refuses. `origin` returns where a line comes from, for error messages.
+   */
   readLines(text: string, origin: (line: number) => string): void {
     const lines = text.split('\n');
     for (let i = 0; i < lines.length; i++) {

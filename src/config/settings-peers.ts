@@ -1,6 +1,6 @@
 /**
- * Settings of Redis 8 and Valkey 9 for things that Skein does in another way, or not at all. They exist so that the files of these servers
- * start Skein. When one gets an effect, it moves to the table of its theme.
+ * Settings of Redis 8 and Valkey 9 for things that Skein does in another way, or not at all. They exist so that the
+ * files of these servers start Skein. When one gets an effect, it moves to the table of its theme.
  */
 import { choice, INT_MAX, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
 

@@ -7,7 +7,8 @@
  *
  * Invariant 1: `values` and `texts` change under the lock only, while the epoch is odd. Readers take no lock.
  * Invariant 2: texts are consistent if the epoch was even, and the same before and after decoding.
- * Invariant 3: a single number is always whole (aligned Float64). Several numbers are consistent only if the epoch did not change.
+ * Invariant 3: a single number is always whole (aligned Float64). Several numbers are consistent only if the epoch did
+ *              not change.
  */
 
 import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
@@ -56,8 +57,8 @@ export class SettingsStore {
   #listenersEpoch = 0;
 
   /**
-   * Creates the shared memory. `initial` has values by name or alias, as loadSettings() returns them or as texts of a configuration file.
-   * All other settings get Redis's default.
+   * Creates the shared memory. `initial` has values by name or alias, as loadSettings() returns them or as texts of a
+   * configuration file. All other settings get Redis's default.
    */
   static create(initial: ReadonlyMap<string, SettingValue> | Readonly<Record<string, SettingValue>>): SettingsMemory {
     const memory: SettingsMemory = {
@@ -82,7 +83,8 @@ export class SettingsStore {
   }
 
   constructor(memory: SettingsMemory) {
-    // The thread of a feature only reads settings, and does not load the list of features, which would bring all commands with it.
+    // The thread of a feature only reads settings, and does not load the list of features, which would bring all
+    // commands with it.
     if (memory.count > SETTINGS.length) adoptLayout(memory.layout);
     this.values = new Float64Array(memory.values);
     this.#control = new Int32Array(memory.control);
@@ -95,13 +97,19 @@ export class SettingsStore {
     return this.#control[EPOCH];
   }
 
-  /** Calls `read` now, and in refresh() after each change. It is meant for values that are computed from settings, timers and the like. */
+  /**
+   * Calls `read` now, and in refresh() after each change. It is meant for values that are computed from settings,
+   * timers and the like.
+   */
   onChange(read: () => void): void {
     this.#listeners.push(read);
     read();
   }
 
-  /** Calls the listeners if a setting has changed. Each thread calls this between batches. Without a change it costs one comparison. */
+  /**
+   * Calls the listeners if a setting has changed. Each thread calls this between batches. Without a change it costs one
+   * comparison.
+   */
   refresh(): void {
     const epoch = this.#control[EPOCH];
     if (epoch === this.#listenersEpoch) return;
@@ -125,8 +133,8 @@ export class SettingsStore {
   }
 
   /**
-   * Returns a text as a byte string (latin1), the word of a choice, or the digits of a number. The first call after a change decodes all texts, so
-   * hot code should not call it.
+   * Returns a text as a byte string (latin1), the word of a choice, or the digits of a number. The first call after a
+   * change decodes all texts, so hot code should not call it.
    */
   text(name: SettingName): string {
     const index = TEXT_INDEX.get(name);
@@ -152,8 +160,8 @@ export class SettingsStore {
   }
 
   /**
-   * Makes the changes that `decide` returns, all at once. `decide` runs under the lock: it may read this store, but must not throw or wait.
-   * Null means no change. Returns false, without any change, if the texts are too long.
+   * Makes the changes that `decide` returns, all at once. `decide` runs under the lock: it may read this store, but
+   * must not throw or wait. Null means no change. Returns false, without any change, if the texts are too long.
    */
   change(decide: () => ReadonlyMap<SettingName, SettingValue> | null): boolean {
     return this.#underLock(() => {

@@ -1,6 +1,6 @@
 /**
- * The table of all settings: those of the core, and those that features add. The parser, CONFIG, the shared store and skein.conf use it.
- * It also assigns each setting its index in the shared store (settings-store.ts):
+ * The table of all settings: those of the core, and those that features add. The parser, CONFIG, the shared store and
+ * skein.conf use it. It also assigns each setting its index in the shared store (settings-store.ts):
  *
  *   numbers  one for each number, yes/no and choice; a text has `numberCount` numbers (client-output-buffer-limit: 9)
  *   texts    one for each setting whose codec has kind 'text'
@@ -49,7 +49,10 @@ export const SETTINGS: readonly Setting<SettingName>[] = all;
 /** All settings by their heading, in the order of skein.conf. */
 export const SETTING_THEMES: ReadonlyMap<string, readonly Setting<SettingName>[]> = themes;
 
-/** Appends settings to the table. Every thread that changes settings must have added the same ones before it opens a store. */
+/**
+ * Appends settings to the table. Every thread that changes settings must have added the same ones before it opens a
+ * store.
+ */
 export function addSettings(title: string, settings: readonly Setting<SettingName>[]): void {
   const earlier = themes.get(title) ?? [];
   // The theme moves to the end, so that skein.conf has the features in the order of their list.
@@ -98,8 +101,9 @@ export function settingNames(): string[] {
 }
 
 /**
- * Index of a setting in `SettingsStore.values`, for hot code: `const LIMIT = INDEX.maxmemory` once, then `settings.values[LIMIT]`.
- * That is as fast as a field. It must not be used for texts without numbers, which have no index of their own.
+ * Index of a setting in `SettingsStore.values`, for hot code: `const LIMIT = INDEX.maxmemory` once, then
+ * `settings.values[LIMIT]`. That is as fast as a field. It must not be used for texts without numbers, which have no
+ * index of their own.
  */
 export const INDEX = index as Record<SettingName, number>;
 /** Returns the length of the store's `values`. */

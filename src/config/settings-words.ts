@@ -9,7 +9,10 @@ import { digitsValue, MAX_INT64, MIN_INT64, parseInt64 } from '../resp/numbers.t
 
 const BYTE_ORDER_MARK = Buffer.from('efbbbf', 'hex').toString('latin1');
 
-/** Decodes a configuration file and drops a byte order mark. Throws on UTF-16 and on NUL bytes, which would cut off values. */
+/**
+ * Decodes a configuration file and drops a byte order mark. Throws on UTF-16 and on NUL bytes, which would cut off
+ * values.
+ */
 export function fileText(bytes: Uint8Array): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
   if (/^(\xff\xfe|\xfe\xff)/.test(text)) throw new Error('the text is in UTF-16: save it as UTF-8');
@@ -31,8 +34,8 @@ export function trimLine(line: string): string {
 }
 
 /**
- * Splits a line at blanks. Double quotes allow the escapes \n \r \t \b \a \xHH \", single quotes allow \'. A blank or the end must follow a
- * closing quote. Returns null if the quotes do not balance.
+ * Splits a line at blanks. Double quotes allow the escapes \n \r \t \b \a \xHH \", single quotes allow \'. A blank or
+ * the end must follow a closing quote. Returns null if the quotes do not balance.
  */
 export function splitWords(line: string): string[] | null {
   const args = new Args(0);
@@ -80,8 +83,8 @@ export function parseStrictInteger(word: string): bigint | null {
 }
 
 /**
- * Parses an integer like strtoll in C: leading blanks, a sign and leading zeros are allowed, the empty word is 0, and numbers out of range
- * become the nearest limit. Returns null if anything follows the digits.
+ * Parses an integer like strtoll in C: leading blanks, a sign and leading zeros are allowed, the empty word is 0, and
+ * numbers out of range become the nearest limit. Returns null if anything follows the digits.
  */
 export function parseLooseInteger(word: string, base: 8 | 10 = 10): bigint | null {
   const parts = /^[ \t-\r]*([+-]?)([0-9]+)$/.exec(word);
@@ -104,8 +107,8 @@ const MEMORY_UNITS: Record<string, bigint> = {
 };
 
 /**
- * Parses a memory size ("1gb", "64MB", "100k", "123") to bytes. Returns null for other words. As in Redis, digits beyond 64 bits count as the largest
- * number, and the product with the unit wraps at 64 bits.
+ * Parses a memory size ("1gb", "64MB", "100k", "123") to bytes. Returns null for other words. As in Redis, digits
+ * beyond 64 bits count as the largest number, and the product with the unit wraps at 64 bits.
  */
 export function parseMemory(word: string): bigint | null {
   const parts = /^([0-9]*)([a-zA-Z]*)$/.exec(word);

@@ -4,7 +4,10 @@ import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { EmbeddedHost } from './embedded-host.ts';
 import type { ClockListener } from './server-clock.ts';
 
-/** After this many iterations without progress, maintenance is not at work: it is off (DEBUG SET-ACTIVE-EXPIRE), or clients are paused. */
+/**
+ * After this many iterations without progress, maintenance is not at work: it is off (DEBUG SET-ACTIVE-EXPIRE), or
+ * clients are paused.
+ */
 const IDLE_ITERATIONS = 16;
 /** The number of event loop iterations from the call of a client's function until the server has read the command. */
 const TURNS_OF_A_REQUEST = 4;
@@ -29,7 +32,8 @@ export class ClockEffects implements ClockListener {
   }
 
   onChange(): void {
-    // A shard would wait out a small step back. But a frozen clock does not catch up, and a test counts single milliseconds.
+    // A shard would wait out a small step back. But a frozen clock does not catch up, and a test counts single
+    // milliseconds.
     this.worker.executor.time.toleranceMs = 0;
     if (this.isScheduled) return;
     this.isScheduled = true;

@@ -1,6 +1,7 @@
 /**
- * Runs the commands of `flush` and `restore`. Journals, WATCH and key events see them like all others, and they wait for pauses. Unlike those of
- * `server.db` they have no client, so any number of them can run in one piece, also with `appendfsync always` or `rename-command`.
+ * Runs the commands of `flush` and `restore`. Journals, WATCH and key events see them like all others, and they wait
+ * for pauses. Unlike those of `server.db` they have no client, so any number of them can run in one piece, also with
+ * `appendfsync always` or `rename-command`.
  */
 
 import { nextIteration, pause } from '../env/pauses.ts';
@@ -14,8 +15,8 @@ import { replyError } from './errors.ts';
 const PAUSED_MS = 5;
 
 /**
- * Runs the commands. Other clients see all or none of them, unless a latch is busy, as it can be while a snapshot is written. `running` returns
- * the worker, or throws if the server has ended.
+ * Runs the commands. Other clients see all or none of them, unless a latch is busy, as it can be while a snapshot is
+ * written. `running` returns the worker, or throws if the server has ended.
  */
 export async function runDirectly(running: () => WorkerThread, commands: Iterable<DirectCommand>): Promise<void> {
   const thread = running();
@@ -34,7 +35,9 @@ export interface DirectCommand {
   readonly args: Args;
 }
 
-/** Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply. */
+/**
+ * Runs one command. Returns false, with nothing done, if a latch is busy or writes are paused. Throws an error reply.
+ */
 function run(thread: WorkerThread, { db, args }: DirectCommand): boolean {
   const bits = thread.access.stateBits();
   // The master would not know of the change, so the data would differ from then on.

@@ -1,9 +1,10 @@
 /**
- * The host of a server inside another program. The server gets its own clock, its timers end with it, and what would end the process ends only
- * the server.
+ * The host of a server inside another program. The server gets its own clock, its timers end with it, and what would
+ * end the process ends only the server.
  *
  * Invariant 1: after `end` no function of the server runs any more, and nothing of it keeps the process alive.
- * Invariant 2: the event loop calls the server only through `guard`, `soon`, `after` and `watch`, so no error reaches the program.
+ * Invariant 2: the event loop calls the server only through `guard`, `soon`, `after` and `watch`, so no error reaches
+ *              the program.
  */
 import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
@@ -28,7 +29,10 @@ interface Waiting extends Timer {
 
 /** The Host of one server, from its start until `end`. `closed` tells the program how it has ended. */
 export class EmbeddedHost implements Host {
-  /** V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there are many. */
+  /**
+   * V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there
+   * are many.
+   */
   readonly weight = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
   /** Hundreds of servers may wait for their collection, and a process has 128 TiB. */
   readonly maxDataBytes = 8 * 2 ** 30;
@@ -59,7 +63,10 @@ export class EmbeddedHost implements Host {
     promise.catch(() => {});
   }
 
-  /** Must be called after a step of the clock. Timers that have become due run now, in their order, and the others earlier. */
+  /**
+   * Must be called after a step of the clock. Timers that have become due run now, in their order, and the others
+   * earlier.
+   */
   rescheduleTimers(): void {
     const nowMs = this.clock.uptimeMs();
     for (const timer of [...this.waiting].sort((a, b) => a.dueMs - b.dueMs)) {
@@ -152,7 +159,10 @@ export class EmbeddedHost implements Host {
   /** Does nothing, because the program itself decides when it collects garbage. */
   readonly trimMemory = (): void => {};
 
-  /** The memory of the process is mostly the program's, and keys must not be evicted for that. Only maxmemory limits this server. */
+  /**
+   * The memory of the process is mostly the program's, and keys must not be evicted for that. Only maxmemory limits
+   * this server.
+   */
   readonly memoryLimit = (): number => 0;
 
   /** The heap is the program's, too, so the server does not stop it for a collection. */
@@ -165,7 +175,10 @@ export class EmbeddedHost implements Host {
     this.frees.push(free);
   };
 
-  /** Ends the server: cancels its timers, frees its resources and settles `closed`. `failure` is null if the server was closed. */
+  /**
+   * Ends the server: cancels its timers, frees its resources and settles `closed`. `failure` is null if the server was
+   * closed.
+   */
   end(failure: unknown): void {
     if (this.hasEnded) return;
     this.hasEnded = true;

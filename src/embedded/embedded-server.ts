@@ -96,7 +96,10 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
   }
 }
 
-/** A start takes the path of its Unix socket over, as in Redis. Copies of one program would so lead each other's clients to the wrong data. */
+/**
+ * A start takes the path of its Unix socket over, as in Redis. Copies of one program would so lead each other's clients
+ * to the wrong data.
+ */
 function claimUnixSocket({ settings, host, startup }: Acceptor): void {
   const path = settings.path('unixsocket');
   // A named pipe cannot be taken over.
@@ -143,7 +146,10 @@ export class EmbeddedServer implements SkeinServer {
     return this.acceptor.settings.number('port');
   }
 
-  /** The first address on which it listens. A name in `bind` could also lead to another address, where another server has this port. */
+  /**
+   * The first address on which it listens. A name in `bind` could also lead to another address, where another server
+   * has this port.
+   */
   get host(): string {
     const [open] = this.acceptor.listeners.addressesOf('tcp');
     if (open !== undefined) this.lastHost = reachableHost(open.address);

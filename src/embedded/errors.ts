@@ -1,6 +1,7 @@
 /**
- * The errors of the package's API. Each has a `code`, by which programs tell them apart: messages may change, and `instanceof` fails across
- * threads and under Jest. An error reply of a command has Redis's code instead, such as `WRONGTYPE`.
+ * The errors of the package's API. Each has a `code`, by which programs tell them apart: messages may change, and
+ * `instanceof` fails across threads and under Jest. An error reply of a command has Redis's code instead, such as
+ * `WRONGTYPE`.
  *
  * To add a code, add a line to CODES and a row to the table in docs/guide/toolchains.md.
  */
@@ -40,12 +41,18 @@ export function skeinError(code: ErrorCode, message: string, options?: ErrorOpti
   return Object.assign(new CODES[code](message, options), { code });
 }
 
-/** Returns the error for an error reply, given without its `-` and its line end. The code is the first word if that is one, and otherwise ERR. */
+/**
+ * Returns the error for an error reply, given without its `-` and its line end. The code is the first word if that is
+ * one, and otherwise ERR.
+ */
 export function replyError(text: string): CodedError {
   return Object.assign(new Error(text), { code: /^[A-Z][A-Z\d_]+(?= |$)/.exec(text)?.[0] ?? 'ERR' });
 }
 
-/** Returns the error for the URL of a server without a port. With an empty URL, clients would connect to whatever listens on port 6379. */
+/**
+ * Returns the error for the URL of a server without a port. With an empty URL, clients would connect to whatever
+ * listens on port 6379.
+ */
 export function noPortError(): CodedError {
   return skeinError(
     'SKEIN_INVALID_STATE',
@@ -53,7 +60,10 @@ export function noPortError(): CodedError {
   );
 }
 
-/** An error on its way to another thread. `postMessage` keeps the class, message, stack and cause of an error, but not its code. */
+/**
+ * An error on its way to another thread. `postMessage` keeps the class, message, stack and cause of an error, but not
+ * its code.
+ */
 export interface SentError {
   readonly error: unknown;
   readonly code: string | undefined;

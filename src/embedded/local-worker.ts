@@ -1,4 +1,7 @@
-/** A worker in the acceptor's thread. Messages between the two are handed over as they are, in order, when the running function has returned. */
+/**
+ * A worker in the acceptor's thread. Messages between the two are handed over as they are, in order, when the running
+ * function has returned.
+ */
 import type { Host } from '../env/host.ts';
 import { FEATURES } from '../features/list.ts';
 import type { WorkerLink } from '../server/threads/supervisor.ts';

@@ -1,6 +1,6 @@
 /**
- * Starts the threads of the library in the package, where it replaces src/env/new-thread.ts (build-library.ts). Their code is text in a
- * module, so a program's bundler takes it along unchanged, and no file is needed at run time.
+ * Starts the threads of the library in the package, where it replaces src/env/new-thread.ts (build-library.ts). Their
+ * code is text in a module, so a program's bundler takes it along unchanged, and no file is needed at run time.
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { PoolOptions, ThreadPool } from '../env/new-thread.ts';
@@ -8,8 +8,8 @@ import type { PoolOptions, ThreadPool } from '../env/new-thread.ts';
 declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
 
 /**
- * What each thread runs first: a loader for CommonJS modules that are given as text. It is text itself, because a bundler would rewrite a
- * function. The modules get their file names only for stack traces.
+ * What each thread runs first: a loader for CommonJS modules that are given as text. It is text itself, because a
+ * bundler would rewrite a function. The modules get their file names only for stack traces.
  * If the entry exports `runTask`, that gets the tasks of `newPool`, one after the other.
  */
 const LOADER = `
@@ -38,7 +38,10 @@ if (runTask) threads.parentPort.on('message', (task) => {
 });
 `;
 
-/** Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of the thread. */
+/**
+ * Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of
+ * the thread.
+ */
 export function newThread(name: string, options: WorkerOptions = {}): Worker {
   const code = require('./thread-code.cjs');
   const entry = `./${name}.cjs`;
@@ -75,8 +78,8 @@ export function newPool<Task, Result>(name: string, options: PoolOptions): Threa
 }
 
 /**
- * Threads inherit the options of the program: its preloads and loaders would run in each of them, and may fail there. Under the permission
- * model they must inherit, because the options are the permissions.
+ * Threads inherit the options of the program: its preloads and loaders would run in each of them, and may fail there.
+ * Under the permission model they must inherit, because the options are the permissions.
  */
 function withoutProgramOptions(): WorkerOptions {
   return process.permission === undefined ? { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } } : {};

@@ -7,13 +7,13 @@ export interface ServerOptions extends ServerSettings {
   /** Gets each line of the log. Without it and without `logfile` there is none. */
   log?: (line: string) => void;
   /**
-   * Runs the server in a thread of its own, which answers while your code computes. It starts later and takes more memory, but commands take
-   * none of your thread's time. Default: false.
+   * Runs the server in a thread of its own, which answers while your code computes. It starts later and takes more
+   * memory, but commands take none of your thread's time. Default: false.
    */
   ownThread?: boolean;
   /**
-   * With 'fake-timers' the server's time follows the fake timers of Vitest, Jest, node:test or Sinon whenever they replace `Date`, and is
-   * the system's otherwise. Default: 'system'.
+   * With 'fake-timers' the server's time follows the fake timers of Vitest, Jest, node:test or Sinon whenever they
+   * replace `Date`, and is the system's otherwise. Default: 'system'.
    */
   clock?: 'system' | 'fake-timers';
   /** How a server with `replicaof` waits for its master. */
@@ -21,7 +21,9 @@ export interface ServerOptions extends ServerSettings {
 }
 
 export interface SkeinServer extends AsyncDisposable {
-  /** For any client: `redis://127.0.0.1:49152`, with the password if `requirepass` is set. It throws with `port: false`. */
+  /**
+   * For any client: `redis://127.0.0.1:49152`, with the password if `requirepass` is set. It throws with `port: false`.
+   */
   readonly url: string;
   readonly host: string;
   readonly port: number;
@@ -33,13 +35,13 @@ export interface SkeinServer extends AsyncDisposable {
   /** Resolves when the server has ended. Rejects with the cause if it ended by itself because of a failure. */
   readonly closed: Promise<void>;
   /**
-   * Opens a connection without a socket: write commands in RESP, and read the replies. The server treats it like any other client, also in
-   * its limits and its login. Throws if the server has ended.
+   * Opens a connection without a socket: write commands in RESP, and read the replies. The server treats it like any
+   * other client, also in its limits and its login. Throws if the server has ended.
    */
   connect(): import('node:stream').Duplex;
   /**
-   * Returns what a worker thread needs for `attach()`. Pass it as `workerData` or in a message, to any number of threads and without a
-   * transfer list. Throws SKEIN_SERVER_CLOSED if the server has ended.
+   * Returns what a worker thread needs for `attach()`. Pass it as `workerData` or in a message, to any number of
+   * threads and without a transfer list. Throws SKEIN_SERVER_CLOSED if the server has ended.
    */
   share(): SharedServer;
   /** Deletes all keys of all databases and, as FLUSHALL does, all search indexes. */
@@ -47,8 +49,8 @@ export interface SkeinServer extends AsyncDisposable {
   /** Keeps all keys and search indexes as they are now, for `restore`. */
   snapshot(): Promise<ServerSnapshot>;
   /**
-   * Replaces all keys and search indexes by those of a snapshot, which may come from another server. Keys that expire live as long as they
-   * had to live at the time of the snapshot. Connections, settings and functions stay as they are.
+   * Replaces all keys and search indexes by those of a snapshot, which may come from another server. Keys that expire
+   * live as long as they had to live at the time of the snapshot. Connections, settings and functions stay as they are.
    */
   restore(snapshot: ServerSnapshot): Promise<void>;
   /** Disconnects all clients and gives everything back. With a journal or save points, the data is on disk then. */
@@ -56,8 +58,9 @@ export interface SkeinServer extends AsyncDisposable {
 }
 
 /**
- * The server's time. Each change resolves when the server has done what is due by then. A step forward lets time pass: keys expire, and
- * blocked commands end at their timeouts. A step back changes only the date, and what has expired stays gone.
+ * The server's time. Each change resolves when the server has done what is due by then. A step forward lets time pass:
+ * keys expire, and blocked commands end at their timeouts. A step back changes only the date, and what has expired
+ * stays gone.
  */
 export interface ServerClock {
   /** Unix time in ms. */
@@ -98,7 +101,9 @@ export interface NodeRedisOptions {
   socket: { path: string; tls: false };
 }
 
-/** Options of redis-memory-server that have a meaning here. There is no program, so `binary` and `spawn` are ignored. */
+/**
+ * Options of redis-memory-server that have a meaning here. There is no program, so `binary` and `spawn` are ignored.
+ */
 export interface RedisMemoryServerOptions {
   instance?: { port?: number | null; ip?: string; args?: string[] };
   binary?: object;

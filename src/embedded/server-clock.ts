@@ -3,14 +3,18 @@
  *
  *   the time at which it was frozen,   or else   (the fake `Date.now()` or the system's time) + what `set` and `advance` have added
  *
- * Fake timers are only read. The server never sets one, so `runAllTimers()` ends and `getTimerCount()` counts only those of the test.
+ * Fake timers are only read. The server never sets one, so `runAllTimers()` ends and `getTimerCount()` counts only
+ * those of the test.
  */
 import { clearTimeout, isBuiltIn, realNow, setTimeout } from '../env/real-time.ts';
 import { skeinError } from './errors.ts';
 import type { ServerClock, ServerOptions } from './program-api.ts';
 import type { SharedClock } from './shared-clock.ts';
 
-/** No library announces that its fake time has moved. Each command looks at it, and between commands a timer does, at these intervals. */
+/**
+ * No library announces that its fake time has moved. Each command looks at it, and between commands a timer does, at
+ * these intervals.
+ */
 const POLL_MS = { fake: 2, real: 50 };
 /** The latest time that a Date can show. */
 const MAX_TIME_MS = 8.64e15;

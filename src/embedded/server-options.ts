@@ -28,12 +28,18 @@ const DEFAULTS = {
   supervised: 'no',
   'io-backend': 'node',
 };
-/** Settings that an embedded server refuses. It has one worker on its program's event loop, and that program handles signals and reports to the init system itself. */
+/**
+ * Settings that an embedded server refuses. It has one worker on its program's event loop, and that program handles
+ * signals and reports to the init system itself.
+ */
 export const WITHOUT_MEANING: readonly string[] = [
   ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'io-backend'],
   ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
-/** These settings, and those with `namesFile` or `fileOf`, are paths relative to the program's working directory, not to `dir`. */
+/**
+ * These settings, and those with `namesFile` or `fileOf`, are paths relative to the program's working directory, not to
+ * `dir`.
+ */
 const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
 /** The default of `dir`. It does not exist and nobody can know its name, so nothing is loaded from it. */
 const NO_DIRECTORY = join(tmpdir(), NO_DIRECTORY_PREFIX + randomHex(8));
@@ -85,8 +91,9 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
 }
 
 /**
- * A program that names a directory expects its data there after a restart. A replica gets its data from the master instead. Save points
- * replace the journal only where there can be none: a program that added them later would otherwise start without its data.
+ * A program that names a directory expects its data there after a restart. A replica gets its data from the master
+ * instead. Save points replace the journal only where there can be none: a program that added them later would
+ * otherwise start without its data.
  */
 function keepsDataByDefault(
   given: ReadonlyMap<SettingName, unknown>,

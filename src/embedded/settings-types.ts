@@ -1,6 +1,6 @@
 /**
- * Writes the type of createServer's options from the settings table: `npx node src/embedded/settings-types.ts > src/embedded/server-settings.ts`.
- * A test checks that the committed file is up to date.
+ * Writes the type of createServer's options from the settings table: `npx node src/embedded/settings-types.ts >
+ * src/embedded/server-settings.ts`. A test checks that the committed file is up to date.
  */
 import type { Setting } from '../config/setting.ts';
 import { EnumCodec, IntegerCodec, YesNoCodec } from '../config/settings-codec.ts';

@@ -1,12 +1,14 @@
 /**
- * The time of an embedded server, for every thread that reads its keys: the system's clocks, and a few shared words that say how the
- * server's time differs from them. Only the program's thread writes the words (server-clock.ts).
+ * The time of an embedded server, for every thread that reads its keys: the system's clocks, and a few shared words
+ * that say how the server's time differs from them. Only the program's thread writes the words (server-clock.ts).
  *
  *   wall        the date, by which keys expire. It can be set, and stands still while the clock is frozen
- *   monotonic   timeouts of blocked commands, pauses, ages. It follows the steps forward, and stands still with the date
+ *   monotonic   timeouts of blocked commands, pauses, ages. It follows the steps forward, and stands still with the
+ *               date
  *   uptime      housekeeping and time slices. It follows the steps forward, and never stands still
  *
- * Invariant: the version is odd while the words change. A reader never waits for the writer: until then it keeps the words that it has.
+ * Invariant: the version is odd while the words change. A reader never waits for the writer: until then it keeps the
+ * words that it has.
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../env/clock.ts';
@@ -16,7 +18,10 @@ const { timeOrigin } = performance;
 /** The ms since the start of the thread. No step of a clock changes it. */
 export const realUptime = performance.now.bind(performance);
 
-/** The indexes of the words, in ms. While the clock is frozen WALL and MONOTONIC are times; otherwise they are offsets from the system's. */
+/**
+ * The indexes of the words, in ms. While the clock is frozen WALL and MONOTONIC are times; otherwise they are offsets
+ * from the system's.
+ */
 const IS_FROZEN = 0;
 const WALL = 1;
 const MONOTONIC = 2;
@@ -54,7 +59,8 @@ export class SharedClock implements Clock {
 
   private read(): Float64Array {
     this.beforeReading?.();
-    // An atomic load is a call. A thread that has heard of a change, by any message or lock, sees it with a plain one, too.
+    // An atomic load is a call. A thread that has heard of a change, by any message or lock, sees it with a plain one,
+    // too.
     if (this.version[0] === this.wordsVersion) return this.words;
     const version = Atomics.load(this.version, 0);
     if (version === this.wordsVersion || version % 2 !== 0) return this.words;

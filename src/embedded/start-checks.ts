@@ -3,7 +3,10 @@ import { isError } from '../env/thrown.ts';
 import { type CodedError, skeinError } from './errors.ts';
 import type { ServerOptions, SkeinServer } from './program-api.ts';
 
-/** Throws for what a program without types can get wrong, and what would otherwise be ignored or become the text of a setting. */
+/**
+ * Throws for what a program without types can get wrong, and what would otherwise be ignored or become the text of a
+ * setting.
+ */
 export function checkOptionTypes(options: ServerOptions): void {
   const refuse = (message: string): never => {
     throw skeinError('SKEIN_INVALID_OPTION', message);
@@ -18,7 +21,10 @@ export function checkOptionTypes(options: ServerOptions): void {
       refuse(`The option ${name} must be a string, a number or a boolean`);
 }
 
-/** Throws if the options need a thread that this process may not start. A save would otherwise fail only when the server closes. */
+/**
+ * Throws if the options need a thread that this process may not start. A save would otherwise fail only when the server
+ * closes.
+ */
 export function checkThreadsAllowed({ ownThread, dir }: ServerOptions): void {
   if (process.permission?.has('worker') !== false || (ownThread !== true && dir === undefined)) return;
   const option = ownThread === true ? 'ownThread' : 'dir';
@@ -35,7 +41,10 @@ export function startError(thrown: unknown): unknown {
   return String(code).startsWith('SKEIN_') ? thrown : skeinError('SKEIN_START_FAILED', message, { cause: thrown });
 }
 
-/** Emits a warning if the server fails and the program has never looked at `closed`. An unhandled rejection would end the program. */
+/**
+ * Emits a warning if the server fails and the program has never looked at `closed`. An unhandled rejection would end
+ * the program.
+ */
 export function warnIfUnwatched(server: SkeinServer): void {
   const { closed } = server;
   let isWatched = false;

@@ -1,6 +1,6 @@
 /**
- * A server in a thread of its own, as the program sees it: option `ownThread`. The thread runs what otherwise runs in the program's thread
- * (embedded-server.ts), and carries out each method of this class.
+ * A server in a thread of its own, as the program sees it: option `ownThread`. The thread runs what otherwise runs in
+ * the program's thread (embedded-server.ts), and carries out each method of this class.
  */
 
 import type { Duplex } from 'node:stream';

@@ -27,7 +27,10 @@ function maxAddressBytes(): number {
   }
 }
 
-/** Returns the address space for a table that is rarely full: `wantedBytes`, or less under `ulimit -v`. It is a power of two if that is. */
+/**
+ * Returns the address space for a table that is rarely full: `wantedBytes`, or less under `ulimit -v`. It is a power of
+ * two if that is.
+ */
 export function tableCapacity({ addressBytes }: AddressLimits, wantedBytes: number): number {
   return Math.min(wantedBytes, 2 ** Math.floor(Math.log2(addressBytes / 64)));
 }

@@ -8,8 +8,9 @@ export interface Clock {
   /** Returns the milliseconds since some start. It never runs backwards. */
   uptimeMs(): number;
   /**
-   * Returns the uptime in whole ms, counted on from the Unix time at which the process began. It is the same in all threads and never 0.
-   * Use it for timeouts and ages, and never show it as a date: it does not follow when the system clock is set.
+   * Returns the uptime in whole ms, counted on from the Unix time at which the process began. It is the same in all
+   * threads and never 0. Use it for timeouts and ages, and never show it as a date: it does not follow when the system
+   * clock is set.
    */
   monotonicMs(): number;
 }

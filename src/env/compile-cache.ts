@@ -1,6 +1,7 @@
 /**
- * Where Node.js keeps compiled code between starts. It runs what it finds there, so another user who can write there can run code in the
- * server. Node's default, the shared directory for temporary files, is therefore never used: anybody can create a name in it first.
+ * Where Node.js keeps compiled code between starts. It runs what it finds there, so another user who can write there
+ * can run code in the server. Node's default, the shared directory for temporary files, is therefore never used:
+ * anybody can create a name in it first.
  */
 import { existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
@@ -11,8 +12,9 @@ const OPEN_TO_OTHERS = 0o077;
 const STICKY = 0o1000;
 
 /**
- * Returns `skein` in the user's cache directory, and creates it. Returns null if that fails, or if another user than `user` and root could
- * change it or a directory above it. Windows has no user ids to check, so it gets null, too. A start without a cache is only slower.
+ * Returns `skein` in the user's cache directory, and creates it. Returns null if that fails, or if another user than
+ * `user` and root could change it or a directory above it. Windows has no user ids to check, so it gets null, too. A
+ * start without a cache is only slower.
  */
 export function privateCompileCache(env: NodeJS.ProcessEnv, user = process.geteuid?.()): string | null {
   const { XDG_CACHE_HOME, HOME } = env;
@@ -29,7 +31,10 @@ export function privateCompileCache(env: NodeJS.ProcessEnv, user = process.geteu
   }
 }
 
-/** Returns the real path of a directory, which it creates if the parent exists. Throws if another user could replace an entry of it. */
+/**
+ * Returns the real path of a directory, which it creates if the parent exists. Throws if another user could replace an
+ * entry of it.
+ */
 function trustedDirectory(path: string, user: number): string {
   // The parent is checked first, so that root creates nothing in the home of another user.
   if (!existsSync(path)) checkUpwards(realpathSync(dirname(path)), user);

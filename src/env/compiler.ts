@@ -1,11 +1,13 @@
-/** V8 flags for a server, which starts quickly and then runs the same few functions for days. They hold for all threads. */
+/**
+ * V8 flags for a server, which starts quickly and then runs the same few functions for days. They hold for all threads.
+ */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * V8 stops inlining when a function has about a kilobyte of bytecode. Four times as much compiles the whole path of a command into one
- * piece of machine code (bench/micro/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR 322 -> 290, LPUSH 522 -> 445); twice that gains
- * nothing more. A limit on the command line of Node.js stands.
+ * V8 stops inlining when a function has about a kilobyte of bytecode. Four times as much compiles the whole path of a
+ * command into one piece of machine code (bench/micro/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR 322 ->
+ * 290, LPUSH 522 -> 445); twice that gains nothing more. A limit on the command line of Node.js stands.
  */
 export function favourInlining(): void {
   if (process.execArgv.some((arg) => arg.startsWith('--max-inlined-bytecode-size'))) return;
@@ -14,8 +16,8 @@ export function favourInlining(): void {
 }
 
 /**
- * V8 starts with 1 MiB for young objects and collects garbage each time it is full: thirty times while the threads load their modules. With
- * 4 MiB a start takes 9 % less CPU; more gains nothing.
+ * V8 starts with 1 MiB for young objects and collects garbage each time it is full: thirty times while the threads load
+ * their modules. With 4 MiB a start takes 9 % less CPU; more gains nothing.
  */
 export function enlargeYoungGeneration(): void {
   setFlagsFromString('--min-semi-space-size=4');
@@ -30,7 +32,10 @@ type Collector = (how?: object) => void;
 
 let collect: Collector | undefined;
 
-/** Returns V8's function `gc`. New contexts have it while a flag is set. The process may belong to another program, so the flag is cleared again. */
+/**
+ * Returns V8's function `gc`. New contexts have it while a flag is set. The process may belong to another program, so
+ * the flag is cleared again.
+ */
 export function collector(): Collector {
   const ofNewContext = () => runInNewContext('globalThis.gc') as Collector | undefined;
   collect ??= ofNewContext();

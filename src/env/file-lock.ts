@@ -1,11 +1,15 @@
 /**
- * A lock on a name in a directory. It holds between threads, processes and containers of one machine, and ends with its holder.
+ * A lock on a name in a directory. It holds between threads, processes and containers of one machine, and ends with its
+ * holder.
  *
- *   macOS, BSD, Windows   the file `.skein-<name>.lock`, opened with the system's flag for exclusive use. The file stays
- *   Linux                 Node.js has no call for file locks there, so the holder listens on a socket `.skein-<hash>-<random>.claim`
+ *   macOS, BSD, Windows   the file `.skein-<name>.lock`, opened with the system's flag for exclusive use. The file
+ *                         stays
+ *   Linux                 Node.js has no call for file locks there, so the holder listens on a socket
+ *                         `.skein-<hash>-<random>.claim`
  *
- * A contender shows its claim first, and then looks for others. So of two contenders the later one sees the earlier one, and withdraws.
- * Nobody listens on the claim of a dead process. Whoever finds such a claim removes it, which is safe because no name is used twice.
+ * A contender shows its claim first, and then looks for others. So of two contenders the later one sees the earlier
+ * one, and withdraws. Nobody listens on the claim of a dead process. Whoever finds such a claim removes it, which is
+ * safe because no name is used twice.
  *
  * A claim that was made under another kernel, as on NFS, looks dead. Its holder then finds its lock lost.
  */
@@ -29,7 +33,10 @@ export interface FileLock {
 /** Thrown if a directory takes files, but no lock. */
 export class LockError extends Error {}
 
-/** What workers/claim-probe.ts gets. It sets `dead[i]` to 1 if nobody listens on `paths[i]`, and then the last word to 1. */
+/**
+ * What workers/claim-probe.ts gets. It sets `dead[i]` to 1 if nobody listens on `paths[i]`, and then the last word to
+ * 1.
+ */
 export interface ClaimProbe {
   readonly paths: readonly string[];
   readonly dead: Int32Array;
@@ -46,14 +53,20 @@ const MAX_ATTEMPTS = 20;
 const MAX_BACKOFF_MS = 50;
 const PROBE_TIMEOUT_MS = 30_000;
 
-/** Locks `givenName`, which need not exist, in `parent`. Returns null if another holds the lock. Throws LockError and system errors. */
+/**
+ * Locks `givenName`, which need not exist, in `parent`. Returns null if another holds the lock. Throws LockError and
+ * system errors.
+ */
 export function lockFile(parent: string, givenName: string): FileLock | null {
   const [directory, name] = placeOfLock(parent, givenName);
   const lock = process.platform === 'linux' ? 'no effect' : lockByFlag(join(directory, `.skein-${name}.lock`));
   return lock === 'no effect' ? lockByClaim(directory, name) : lock;
 }
 
-/** A directory that is a link or a mount has other parents, too. So its lock lies beside the real one, or for a mount inside it. */
+/**
+ * A directory that is a link or a mount has other parents, too. So its lock lies beside the real one, or for a mount
+ * inside it.
+ */
 function placeOfLock(parent: string, name: string): [directory: string, name: string] {
   const path = join(parent, name);
   if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [parent, name];
@@ -80,7 +93,10 @@ function listOfMounts(): string {
   }
 }
 
-/** Returns a text that differs for any two files that exist at the same time, or '' if nothing is at `path`. Throws other system errors. */
+/**
+ * Returns a text that differs for any two files that exist at the same time, or '' if nothing is at `path`. Throws
+ * other system errors.
+ */
 export function fileIdentity(path: string): string {
   try {
     const { dev, ino } = fs.statSync(path, { bigint: true });
@@ -152,7 +168,10 @@ class Claims implements FileLock {
     this.fd = fs.openSync(directory, 'r');
   }
 
-  /** Returns true if another claim on the name is alive. Removes the dead claims on all names, so that one probe serves a whole start. */
+  /**
+   * Returns true if another claim on the name is alive. Removes the dead claims on all names, so that one probe serves
+   * a whole start.
+   */
   hasRival(): boolean {
     const others = fs.readdirSync(this.directory).filter((file) => CLAIM.test(file) && file !== this.own);
     const isRival = (file: string): boolean => file.startsWith(this.prefix) && file.endsWith('.claim');
@@ -211,7 +230,8 @@ class Claims implements FileLock {
 
   private listen(path: string): boolean {
     const server = net.createServer((socket) => socket.destroy()).unref();
-    // `listening` tells at once whether the call has failed. A later error is a failed accept, which does not weaken the claim.
+    // `listening` tells at once whether the call has failed. A later error is a failed accept, which does not weaken
+    // the claim.
     server.on('error', () => {});
     // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
     server.listen({ path, exclusive: true });
@@ -228,7 +248,10 @@ class Claims implements FileLock {
   }
 }
 
-/** Returns 1 for each socket on which nobody listens. Node.js connects only asynchronously, and callers cannot wait, so a thread does it. */
+/**
+ * Returns 1 for each socket on which nobody listens. Node.js connects only asynchronously, and callers cannot wait, so
+ * a thread does it.
+ */
 function probe(paths: string[]): Int32Array {
   const dead = new Int32Array(new SharedArrayBuffer(4 * (paths.length + 1)));
   const thread = newThread('claim-probe', {

@@ -1,6 +1,6 @@
 /**
- * The file system for journal and recovery: synchronous calls on file numbers. Tests replace it with a model that loses unsynced bytes or
- * has no space left.
+ * The file system for journal and recovery: synchronous calls on file numbers. Tests replace it with a model that loses
+ * unsynced bytes or has no space left.
  *
  * File numbers belong to the process: any thread can write and sync a file that another one opened.
  */
@@ -14,9 +14,14 @@ import { isError } from './thrown.ts';
 export const OPEN = { read: 0, update: 1, create: 2 } as const;
 export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
 
-/** All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them in a loop. */
+/**
+ * All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them
+ * in a loop.
+ */
 export interface Files {
-  /** Opens a file and returns its number. A new file gets `permissions` (default: `dataPermissions`), less the umask. */
+  /**
+   * Opens a file and returns its number. A new file gets `permissions` (default: `dataPermissions`), less the umask.
+   */
   open(path: string, mode: OpenMode, permissions?: number): number;
   close(fd: number): void;
   size(fd: number): number;
@@ -30,7 +35,10 @@ export interface Files {
   syncData(fd: number): void;
   /** Makes the entries of a directory durable. */
   syncDirectory(path: string): void;
-  /** Renames an entry. A file may replace a file, and then gets its permissions; a directory may replace an empty directory. */
+  /**
+   * Renames an entry. A file may replace a file, and then gets its permissions; a directory may replace an empty
+   * directory.
+   */
   rename(from: string, to: string): void;
   /** Removes a file. Does nothing if it does not exist. */
   remove(path: string): void;
@@ -107,15 +115,19 @@ const GROUP_BITS = 0o070;
 const SET_GROUP_ID = 0o2000;
 
 /**
- * Returns the permissions for a new file with data at `path`. Only its owner may use it, unless its directory is shared with a group by the
- * set-group-ID bit. Journals and logs get new names all the time, so a mode that the operator gives to a file could not last.
+ * Returns the permissions for a new file with data at `path`. Only its owner may use it, unless its directory is shared
+ * with a group by the set-group-ID bit. Journals and logs get new names all the time, so a mode that the operator gives
+ * to a file could not last.
  */
 export function dataPermissions(path: string): number {
   const directory = fs.statSync(dirname(path), { throwIfNoEntry: false });
   return ((directory?.mode ?? 0) & SET_GROUP_ID) === 0 ? OWNER_ONLY : OWNER_AND_GROUP;
 }
 
-/** Gives `replacement` the permissions, owner and group of the file at `path`, if there is one. Throws the system's error. */
+/**
+ * Gives `replacement` the permissions, owner and group of the file at `path`, if there is one. Throws the system's
+ * error.
+ */
 export function inheritPermissions(replacement: string, path: string): void {
   const old = fs.statSync(path, { throwIfNoEntry: false });
   if (old?.isFile() !== true) return;
@@ -138,7 +150,9 @@ function tryChown(path: string, uid: number, gid: number): boolean {
   }
 }
 
-/** Closes a file whose content is durable or not needed. Ignores errors, because the file number is free in any case. */
+/**
+ * Closes a file whose content is durable or not needed. Ignores errors, because the file number is free in any case.
+ */
 export function closeQuietly(files: Files, fd: number): void {
   try {
     files.close(fd);
@@ -222,8 +236,8 @@ export function readWhole(files: Files, path: string): Buffer {
 }
 
 /**
- * Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. It keeps the permissions of the old
- * one. `permissions` hold while it is written, and afterwards if there was no old one.
+ * Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. It keeps the
+ * permissions of the old one. `permissions` hold while it is written, and afterwards if there was no old one.
  */
 export function replaceFile(
   files: Files,
@@ -239,8 +253,8 @@ export function replaceFile(
 }
 
 /**
- * Works like `replaceFile` for a file of the operator that has passwords. If `path` is a symbolic link, its target is replaced, so that
- * whatever else reads the target sees the change.
+ * Works like `replaceFile` for a file of the operator that has passwords. If `path` is a symbolic link, its target is
+ * replaced, so that whatever else reads the target sees the change.
  */
 export function replaceSettingsFile(path: string, content: Buffer): void {
   const target = linkTarget(path);

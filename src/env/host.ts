@@ -1,6 +1,7 @@
 /**
- * What surrounds a server: the time, the event loop and the process. `processHost` belongs to a server with a process of its own, which it may
- * end and change. A server inside another program has one that does neither (src/embedded/embedded-host.ts).
+ * What surrounds a server: the time, the event loop and the process. `processHost` belongs to a server with a process
+ * of its own, which it may end and change. A server inside another program has one that does neither
+ * (src/embedded/embedded-host.ts).
  */
 import { mkdirSync, writeSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
@@ -20,7 +21,10 @@ export interface ProcessEvents {
 /** A pending call of `Host.after`. `close` cancels it. */
 export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
 
-/** Thrown by the `exit` of a server whose process goes on, to leave the running functions. Whoever catches it must throw it again. */
+/**
+ * Thrown by the `exit` of a server whose process goes on, to leave the running functions. Whoever catches it must throw
+ * it again.
+ */
 export class ServerEndedError extends Error {}
 
 export interface Host {
@@ -35,7 +39,10 @@ export interface Host {
   soon(run: () => void): void;
   /** Runs `run` after `ms` of the server's time. */
   after(ms: number, run: () => void): Timer;
-  /** Wraps a function that the event loop calls, so that an error in it ends the server. After the server's end it returns `otherwise`. */
+  /**
+   * Wraps a function that the event loop calls, so that an error in it ends the server. After the server's end it
+   * returns `otherwise`.
+   */
   guard<A extends unknown[], R>(run: (...args: A) => R, otherwise: R): (...args: A) => R;
   /** Watches asynchronous work that nothing awaits, so that an error in it ends the server. */
   watch(work: Promise<unknown>): void;
@@ -51,15 +58,24 @@ export interface Host {
   exit(code: number, cause: string): never;
   /** Gives memory back that the start of this thread has used. */
   trimMemory(): void;
-  /** Returns the bytes at which the system ends the process, or 0 if there is no such limit or the server does not own the process. */
+  /**
+   * Returns the bytes at which the system ends the process, or 0 if there is no such limit or the server does not own
+   * the process.
+   */
   memoryLimit(): number;
-  /** Returns the bytes of this thread's buffers, garbage included, or 0 if the server does not own the thread. Shared memory does not count. */
+  /**
+   * Returns the bytes of this thread's buffers, garbage included, or 0 if the server does not own the thread. Shared
+   * memory does not count.
+   */
   bufferBytes(): number;
   /** Frees the buffers of this thread that nothing refers to. It takes some milliseconds. */
   collectBuffers(): void;
   /** Ends the server as a signal would. */
   kill(signal: 'SIGSEGV'): void;
-  /** Has `free` called at the end of a server whose process goes on. It should release what the end of the process would. */
+  /**
+   * Has `free` called at the end of a server whose process goes on. It should release what the end of the process
+   * would.
+   */
   atExit(free: () => void): void;
 }
 

@@ -32,7 +32,10 @@ export interface CoreUse {
   readonly own: number;
 }
 
-/** Returns a function that gives the use of cores since its last call, and zeros at the first one. Its argument is the uptime in ms. */
+/**
+ * Returns a function that gives the use of cores since its last call, and zeros at the first one. Its argument is the
+ * uptime in ms.
+ */
 export function coreUseMeter(): (uptimeMs: number) => CoreUse {
   let last: (CpuTimes & { ownMs: number; uptimeMs: number }) | null = null;
   return (uptimeMs) => {

@@ -3,9 +3,10 @@
  *
  *   queue ──► submission ring ──► enter ──► kernel ──► completion ring ──► takeCompletion
  *
- * The kernel completes operations on this thread, whenever it returns from a system call or an interrupt (IORING_SETUP_COOP_TASKRUN). So
- * stores need no barriers, only their order. With DEFER_TASKRUN it would do so only in `enter`, but newer kernels then signal the eventfd
- * after a grace period of RCU, and a request to a sleeping thread waits 15 ms.
+ * The kernel completes operations on this thread, whenever it returns from a system call or an interrupt
+ * (IORING_SETUP_COOP_TASKRUN). So stores need no barriers, only their order. With DEFER_TASKRUN it would do so only in
+ * `enter`, but newer kernels then signal the eventfd after a grace period of RCU, and a request to a sleeping thread
+ * waits 15 ms.
  * The layouts and numbers are those of <linux/io_uring.h>, the same on x86-64 and arm64.
  *
  * Invariant: memory whose address the kernel has stays referenced until its operation has completed.
@@ -47,7 +48,9 @@ const TWO_32 = 4294967296;
 const MAX_FAILED_ENTERS = 1000;
 
 export const RECEIVE_BUFFERS = 256;
-/** An odd number of cache lines, so that the first lines of the buffers do not compete for the same places in the cache. */
+/**
+ * An odd number of cache lines, so that the first lines of the buffers do not compete for the same places in the cache.
+ */
 export const RECEIVE_BUFFER_BYTES = 33 * 64;
 
 /** Thrown if this process cannot have an io_uring. The message says why. */
@@ -57,7 +60,9 @@ export class NoUringError extends Error {}
 export class IoUring {
   /** Receives put their bytes here: buffer n begins at n × RECEIVE_BUFFER_BYTES. */
   readonly received: Buffer;
-  /** The last completion that `takeCompletion` has taken: its result (bytes, or a negated errno), and its buffer or -1. */
+  /**
+   * The last completion that `takeCompletion` has taken: its result (bytes, or a negated errno), and its buffer or -1.
+   */
   tag = 0;
   result = 0;
   buffer = -1;
@@ -111,7 +116,8 @@ export class IoUring {
     this.submissions = new Int32Array(this.map(SUBMISSIONS * SUBMISSION_WORDS * 4, this.fd, SUBMISSIONS_OFFSET));
     this.freeBuffers = new Int32Array(this.map(RECEIVE_BUFFERS * 16, -1, 0n));
     this.freeBufferHalves = new Uint16Array(this.freeBuffers.buffer);
-    // Node.js frees the buffers of a thread that is terminated while receives still run. This memory stays until `close`.
+    // Node.js frees the buffers of a thread that is terminated while receives still run. This memory stays until
+    // `close`.
     this.received = Buffer.from(this.map(RECEIVE_BUFFERS * RECEIVE_BUFFER_BYTES, -1, 0n));
     this.receivedAddress = Number(this.addressOf(this.received));
     this.durationAddress = Number(this.addressOf(this.duration));
@@ -159,8 +165,8 @@ export class IoUring {
   }
 
   /**
-   * Receives from a socket into free buffers: `once`, or again and again until it fails, ends or is cancelled. Without a free buffer it
-   * fails.
+   * Receives from a socket into free buffers: `once`, or again and again until it fails, ends or is cancelled. Without
+   * a free buffer it fails.
    */
   receive(tag: number, fd: number, once: boolean): void {
     this.queue(tag, OP_RECEIVE | WITH_BUFFERS | (once ? 0 : MULTISHOT), fd, 0, 0, 0);
@@ -226,7 +232,10 @@ export class IoUring {
     return this.rings[this.at.cqHead] !== this.rings[this.at.cqTail];
   }
 
-  /** Starts all queued operations, and completes what is ready. It blocks until the ring has `completions`, or a signal comes. */
+  /**
+   * Starts all queued operations, and completes what is ready. It blocks until the ring has `completions`, or a signal
+   * comes.
+   */
   enter(completions: number): void {
     const { system, fd } = this;
     this.rings[this.at.sqTail] = this.sqTail;

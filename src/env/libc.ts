@@ -1,6 +1,6 @@
 /**
- * Functions of the C library, through `node:ffi` of Node.js 26. Nothing is compiled for them. Only this file uses that experimental module,
- * and the server works without it.
+ * Functions of the C library, through `node:ffi` of Node.js 26. Nothing is compiled for them. Only this file uses that
+ * experimental module, and the server works without it.
  */
 import { runInThisContext } from 'node:vm';
 
@@ -16,11 +16,17 @@ interface Ffi {
   getCurrentEventLoop(): bigint;
 }
 
-/** What io_uring needs. Functions that return a number return -1 for a failure; `errno` cannot be read, because V8 may have changed it. */
+/**
+ * What io_uring needs. Functions that return a number return -1 for a failure; `errno` cannot be read, because V8 may
+ * have changed it.
+ */
 export interface SystemCalls {
   /** Calls syscall(2) with the arguments of io_uring_setup or io_uring_register. */
   call(number: number, first: number, second: bigint, third: bigint, fourth: number): number;
-  /** Calls syscall(2) with the arguments of io_uring_enter. Node.js passes seven arguments twice as fast as six, so none is left out. */
+  /**
+   * Calls syscall(2) with the arguments of io_uring_enter. Node.js passes seven arguments twice as fast as six, so none
+   * is left out.
+   */
   enter(
     number: number,
     fd: number,
@@ -83,7 +89,10 @@ function load(): Libc | null {
   }
 }
 
-/** Null names the program itself, which has the symbols of libuv, and of glibc or musl. A library object takes one signature per symbol. */
+/**
+ * Null names the program itself, which has the symbols of libuv, and of glibc or musl. A library object takes one
+ * signature per symbol.
+ */
 function foreign<Result>(ffi: Ffi, result: Parameter, name: string, types: Parameter[]): Foreign<Result> {
   return new ffi.DynamicLibrary(null).getFunction(name, { return: result, arguments: types });
 }

@@ -1,6 +1,6 @@
 /**
- * The only place where threads are made. The library in the package has src/embedded/packed-thread.ts in its place, because a program's
- * bundler does not take files along that are named by a path.
+ * The only place where threads are made. The library in the package has src/embedded/packed-thread.ts in its place,
+ * because a program's bundler does not take files along that are named by a path.
  */
 import { createRequire } from 'node:module';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
@@ -34,7 +34,10 @@ export interface PoolOptions extends Pick<WorkerOptions, 'workerData' | 'resourc
   name?: string;
 }
 
-/** Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of the thread. */
+/**
+ * Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of
+ * the thread.
+ */
 export function newThread(name: string, options: WorkerOptions = {}): Worker {
   return new Worker(entryOf(name), options);
 }

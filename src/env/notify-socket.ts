@@ -1,15 +1,19 @@
 /**
- * The socket on which systemd hears that the server is ready (NOTIFY_SOCKET). Node.js cannot open it, because it has no Unix datagram sockets;
- * and systemd by default accepts messages of the main process only, so a child process such as systemd-notify cannot send them. But Node.js
- * can write to a socket that is already open. So before the server starts, the process runs a line of Perl or Python, which opens the socket
- * and starts Node.js in its place: process id and open files stay.
+ * The socket on which systemd hears that the server is ready (NOTIFY_SOCKET). Node.js cannot open it, because it has no
+ * Unix datagram sockets; and systemd by default accepts messages of the main process only, so a child process such as
+ * systemd-notify cannot send them. But Node.js can write to a socket that is already open. So before the server starts,
+ * the process runs a line of Perl or Python, which opens the socket and starts Node.js in its place: process id and
+ * open files stay.
  */
 import { accessSync, constants, writeSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
 const DESCRIPTOR = 'SKEIN_NOTIFY_FD';
 
-/** Each program gets the command to start as its arguments. If the socket cannot be opened, the command starts without it. */
+/**
+ * Each program gets the command to start as its arguments. If the socket cannot be opened, the command starts without
+ * it.
+ */
 const OPENERS: readonly (readonly string[])[] = [
   [
     'perl',
@@ -51,7 +55,10 @@ export interface Start {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** Returns how to start `command` with the socket open, or null if there is no such socket, this was tried before, or no program can open it. */
+/**
+ * Returns how to start `command` with the socket open, or null if there is no such socket, this was tried before, or no
+ * program can open it.
+ */
 export function startWithNotifySocket(command: readonly string[], env: Environment): Start | null {
   if (!env['NOTIFY_SOCKET'] || env[DESCRIPTOR] !== undefined) return null;
   const directories = (env['PATH'] || '/usr/local/bin:/usr/bin:/bin').split(delimiter);

@@ -5,7 +5,10 @@ import { type Libc, libc } from './libc.ts';
 const MADV_DONTNEED = 4;
 const MADV_HUGEPAGE = 14;
 
-/** Returns the function that gives pages back to the system, or null if this process cannot. The bytes read as zero afterwards. */
+/**
+ * Returns the function that gives pages back to the system, or null if this process cannot. The bytes read as zero
+ * afterwards.
+ */
 export function pageDiscarder(): DiscardPages | null {
   const functions = libc();
   return functions === null ? null : (bytes) => advise(functions, bytes, MADV_DONTNEED);
@@ -17,7 +20,10 @@ export function preferHugePages(bytes: Uint8Array): boolean {
   return functions !== null && advise(functions, bytes, MADV_HUGEPAGE);
 }
 
-/** Makes the C library return the free pages of its heaps, where buffers and the compiler's work have been. It takes some milliseconds. */
+/**
+ * Makes the C library return the free pages of its heaps, where buffers and the compiler's work have been. It takes
+ * some milliseconds.
+ */
 export function trimHeapsOfLibc(): void {
   libc()?.mallocTrim?.(0n);
 }

@@ -1,10 +1,13 @@
 /**
- * The timers and the date of Node.js itself. The program around an embedded server may replace the global ones for its tests, before or
- * after this module is loaded, and the server has to go on.
+ * The timers and the date of Node.js itself. The program around an embedded server may replace the global ones for its
+ * tests, before or after this module is loaded, and the server has to go on.
  */
 import timers from 'node:timers';
 
-/** The fake timers of Vitest, Jest and Sinon keep the functions that they have replaced in `clock`, with an underscore before the name. */
+/**
+ * The fake timers of Vitest, Jest and Sinon keep the functions that they have replaced in `clock`, with an underscore
+ * before the name.
+ */
 function original<Name extends keyof typeof timers>(name: Name): (typeof timers)[Name] {
   const { clock } = timers[name] as { clock?: Record<string, (typeof timers)[Name]> };
   return clock?.[`_${name}`] ?? timers[name];

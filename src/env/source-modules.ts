@@ -3,9 +3,10 @@
 import nodeModule from 'node:module';
 
 /**
- * Resolves relative imports in this thread without file access: they always name the complete path. Otherwise Node.js checks for each
- * module whether the file exists, whether it is a link, and which package.json applies: a third of the CPU time that a worker needs to load
- * its 375 modules. Not needed by the bundle (build.ts), which has a few dozen files.
+ * Resolves relative imports in this thread without file access: they always name the complete path. Otherwise Node.js
+ * checks for each module whether the file exists, whether it is a link, and which package.json applies: a third of the
+ * CPU time that a worker needs to load its 375 modules. Not needed by the bundle (build.ts), which has a few dozen
+ * files.
  *
  * `from` is the file name of the caller.
  */

@@ -1,6 +1,6 @@
 /**
- * Tells what kind of error was thrown. `instanceof` cannot: Jest runs the server in a realm of its own, and errors of Node.js and of compiled
- * Lua code come from another one.
+ * Tells what kind of error was thrown. `instanceof` cannot: Jest runs the server in a realm of its own, and errors of
+ * Node.js and of compiled Lua code come from another one.
  */
 import { isNativeError } from 'node:util/types';
 

@@ -4,12 +4,13 @@
  *   buf   … *3\r\n $3\r\n SET \r\n $1\r\n k \r\n $1\r\n v \r\n …
  *            ^frameStart  ^starts[0] ^ends[0]                ^frameEnd
  *
- * Each thread has one such object and fills it again for every command. Code that needs the arguments longer calls `copyOwned()`.
+ * Each thread has one such object and fills it again for every command. Code that needs the arguments longer calls
+ * `copyOwned()`.
  *
  * Invariant 1: only the first `count` elements of `starts` and `ends` are valid.
- * Invariant 2: frameStart >= 0 only if buf[frameStart, frameEnd) is exactly this command as a canonical RESP multibulk frame, which may be
- *   copied verbatim (journal, replicas). Inline commands, frames with line ends other than CR LF, and renamed commands (rename-command)
- *   have -1.
+ * Invariant 2: frameStart >= 0 only if buf[frameStart, frameEnd) is exactly this command as a canonical RESP multibulk
+ *              frame, which may be copied verbatim (journal, replicas). Inline commands, frames with line ends other
+ *              than CR LF, and renamed commands (rename-command) have -1.
  */
 import { LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
 import { keptBytes } from './lasting-buffers.ts';
@@ -19,8 +20,8 @@ const KEPT_CAPACITY = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
 /**
- * The longest argument that becomes a string; every key fits. V8 has no strings of 512 MiB, and far shorter ones can exhaust a thread's
- * heap when they are joined or changed, which no `catch` survives.
+ * The longest argument that becomes a string; every key fits. V8 has no strings of 512 MiB, and far shorter ones can
+ * exhaust a thread's heap when they are joined or changed, which no `catch` survives.
  */
 export const MAX_TEXT_BYTES = 16 * 1024 * 1024;
 
@@ -87,7 +88,10 @@ export class Args {
     return this.ends[i] - this.starts[i];
   }
 
-  /** Returns argument i as a latin1 string, one character per byte. Not for hot paths. Throws ArgumentTooLongError beyond MAX_TEXT_BYTES. */
+  /**
+   * Returns argument i as a latin1 string, one character per byte. Not for hot paths. Throws ArgumentTooLongError
+   * beyond MAX_TEXT_BYTES.
+   */
   text(i: number): string {
     if (this.length(i) > MAX_TEXT_BYTES) throw new ArgumentTooLongError();
     return this.buf.toString('latin1', this.starts[i], this.ends[i]);
@@ -99,8 +103,8 @@ export class Args {
   }
 
   /**
-   * Compares argument i with a word in lower case. The case of ASCII letters in the argument does not matter. A zero byte ends the argument,
-   * as it does for Redis, which accepts such options and passes them on to its replicas.
+   * Compares argument i with a word in lower case. The case of ASCII letters in the argument does not matter. A zero
+   * byte ends the argument, as it does for Redis, which accepts such options and passes them on to its replicas.
    */
   equalsIgnoreCase(i: number, lowerAscii: string): boolean {
     const start = this.starts[i];
@@ -144,8 +148,9 @@ export class Args {
   }
 
   /**
-   * Returns arguments that stay valid, for a command that waits or goes to another thread (rule "waiting clients own their input"). A huge frame
-   * stays in its buffer (lasting-buffers.ts), so the bytes must not be changed or transferred.
+   * Returns arguments that stay valid, for a command that waits or goes to another thread
+   * (rule "waiting clients own their input"). A huge frame stays in its buffer (lasting-buffers.ts), so the bytes must
+   * not be changed or transferred.
    */
   copyOwned(): Args {
     const own = new Args(Math.max(this.count, 1));
@@ -171,7 +176,8 @@ export class Args {
   }
 
   /**
-   * Returns a copy with the texts (latin1) that `textOf` returns; null keeps the argument. It is asked twice, so that nothing is kept per argument.
+   * Returns a copy with the texts (latin1) that `textOf` returns; null keeps the argument. It is asked twice, so that
+   * nothing is kept per argument.
    */
   rewritten(textOf: (i: number) => string | null): Args {
     const copy = new Args(this.count);

@@ -1,6 +1,7 @@
 /**
- * Inline commands: words in one line, as typed into telnet. Words may be quoted as in Redis: "…" supports the escapes \n \r \t \b \a,
- * \xHH and \any; '…' supports \' only. A closing quote must be followed by a blank or by the end of the line.
+ * Inline commands: words in one line, as typed into telnet. Words may be quoted as in Redis: "…" supports the escapes
+ * \n \r \t \b \a, \xHH and \any; '…' supports \' only. A closing quote must be followed by a blank or by the end of the
+ * line.
  */
 import type { Args } from './args.ts';
 
@@ -25,7 +26,8 @@ function endsWord(byte: number): boolean {
 
 /**
  * Splits the line buf[start, end) into the words of `args`.
- * Returns false if a quote is not closed correctly. Without quotes the words are ranges of `buf`, otherwise of a new buffer.
+ * Returns false if a quote is not closed correctly. Without quotes the words are ranges of `buf`, otherwise of a new
+ * buffer.
  */
 export function splitInline(buf: Buffer, start: number, end: number, args: Args): boolean {
   args.frameStart = args.frameEnd = -1;

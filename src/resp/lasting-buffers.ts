@@ -13,7 +13,10 @@ export function isLasting(buf: Buffer): boolean {
   return lasting.has(buf.buffer);
 }
 
-/** Returns these bytes, in a buffer that does not change. A short part is copied, because it would hold on to the whole buffer. */
+/**
+ * Returns these bytes, in a buffer that does not change. A short part is copied, because it would hold on to the whole
+ * buffer.
+ */
 export function keptBytes(buf: Buffer, start: number, end: number): Buffer {
   const part = buf.subarray(start, end);
   return 2 * part.length > buf.buffer.byteLength && isLasting(buf) ? part : Buffer.from(part);

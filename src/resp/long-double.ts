@@ -1,6 +1,7 @@
 /**
- * The 80-bit long double of x86, with 64 bits of mantissa and exponents up to 2^16383. Redis computes INCRBYFLOAT with it. Whole results
- * must have the same digits as in Redis, and a double has 11 bits too few, so the type is emulated with BigInt.
+ * The 80-bit long double of x86, with 64 bits of mantissa and exponents up to 2^16383. Redis computes INCRBYFLOAT with
+ * it. Whole results must have the same digits as in Redis, and a double has 11 bits too few, so the type is emulated
+ * with BigInt.
  *
  *   value = (negative ? -1 : 1) * mantissa * 2^exponent
  *
@@ -17,7 +18,10 @@ const MAX_TEXT_BYTES = 5 * 1024 - 1;
 /** Decimal places in formatLongDouble(). */
 const DECIMALS = 17;
 const TEN_TO_DECIMALS = 10n ** BigInt(DECIMALS);
-/** Beyond ± this decimal exponent every number overflows or becomes zero, because texts have at most MAX_TEXT_BYTES digits. */
+/**
+ * Beyond ± this decimal exponent every number overflows or becomes zero, because texts have at most MAX_TEXT_BYTES
+ * digits.
+ */
 const EXPONENT_BOUND = 20_000;
 
 /** Precomputed powers of ten. Nearly all numbers need no others. */
@@ -50,8 +54,8 @@ const HEXADECIMAL = /^([+-]?)0[xX]([\da-fA-F]*)(?:\.([\da-fA-F]*))?(?:[pP]([+-]?
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /**
- * Parses buf[start, end) like strtold. Returns null for blanks, trailing bytes, "nan", a finite number that overflows or rounds to zero, and
- * more than 5119 bytes.
+ * Parses buf[start, end) like strtold. Returns null for blanks, trailing bytes, "nan", a finite number that overflows
+ * or rounds to zero, and more than 5119 bytes.
  */
 export function parseLongDouble(buf: Buffer, start: number, end: number): LongDouble | null {
   if (end - start > MAX_TEXT_BYTES) return null;
@@ -101,7 +105,10 @@ function inRange(value: LongDouble): LongDouble | null {
   return value.range === 'finite' && value.mantissa !== 0n ? value : null;
 }
 
-/** Returns n * 2^exponent (n > 0), rounded to a long double. `inexact` means that the exact number is a little more than n. */
+/**
+ * Returns n * 2^exponent (n > 0), rounded to a long double. `inexact` means that the exact number is a little more than
+ * n.
+ */
 function rounded(negative: boolean, n: bigint, exponent: number, inexact: boolean): LongDouble {
   const bits = bitLength(n);
   if (bits + exponent > MAX_EXPONENT + MANTISSA_BITS) return infinity(negative);
@@ -127,7 +134,8 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   if (b.mantissa === 0n) return a;
   const [high, low] = a.exponent >= b.exponent ? [a, b] : [b, a];
   const distance = high.exponent - low.exponent;
-  // If the exponents are farther apart than this, the smaller number only affects the direction of rounding, so a nearer one replaces it.
+  // If the exponents are farther apart than this, the smaller number only affects the direction of rounding, so a
+  // nearer one replaces it.
   const near = MANTISSA_BITS * 2 + 4;
   const lowMantissa = distance > near ? 1n : low.mantissa;
   const lowExponent = distance > near ? high.exponent - near : low.exponent;
@@ -150,7 +158,10 @@ export function compareLongDoubles(a: LongDouble, b: LongDouble): number {
   return negative ? -1 : 1;
 }
 
-/** Formats like INCRBYFLOAT: printf("%.17Lf") without trailing zeros, or "inf", "-inf", "nan". Numbers that round to zero give "0". */
+/**
+ * Formats like INCRBYFLOAT: printf("%.17Lf") without trailing zeros, or "inf", "-inf", "nan". Numbers that round to
+ * zero give "0".
+ */
 export function formatLongDouble(value: LongDouble): string {
   if (value.range === 'nan') return 'nan';
   if (value.range === 'infinite') return value.negative ? '-inf' : 'inf';

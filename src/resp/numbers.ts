@@ -31,7 +31,10 @@ export function parseInteger(buf: Uint8Array, start: number, end: number): numbe
   return negative ? -value : value;
 }
 
-/** Works like `parseInteger` for all of int64. Returns null if it is not a number, or out of range. It allocates, so try `parseInteger` first. */
+/**
+ * Works like `parseInteger` for all of int64. Returns null if it is not a number, or out of range. It allocates, so try
+ * `parseInteger` first.
+ */
 export function parseInt64(buf: Uint8Array, start: number, end: number): bigint | null {
   const negative = start < end && buf[start] === MINUS;
   const first = negative ? start + 1 : start;
@@ -54,8 +57,8 @@ export function parseInt64(buf: Uint8Array, start: number, end: number): bigint 
 }
 
 /**
- * Works like `parseInteger` for all of int64, but returns the nearest double beyond ±2^53. It suits limits, and arguments that are only compared.
- * Returns NaN if it is not a number, or out of range.
+ * Works like `parseInteger` for all of int64, but returns the nearest double beyond ±2^53. It suits limits, and
+ * arguments that are only compared. Returns NaN if it is not a number, or out of range.
  */
 export function parseLong(buf: Uint8Array, start: number, end: number): number {
   const value = parseInteger(buf, start, end);
@@ -68,8 +71,9 @@ export function parseLong(buf: Uint8Array, start: number, end: number): number {
 const MAX_DIGITS = 22;
 
 /**
- * Returns the value of decimal digits, or of octal ones with `base` 8. If it needs more than 64 bits, the result is some number that does, too:
- * parsing takes more than linear time, and callers only need to see that the number is too large.
+ * Returns the value of decimal digits, or of octal ones with `base` 8. If it needs more than 64 bits, the result is
+ * some number that does, too: parsing takes more than linear time, and callers only need to see that the number is too
+ * large.
  */
 export function digitsValue(digits: string, base: 8 | 10 = 10): bigint {
   const significant = digits.replace(/^0+/, '');
@@ -89,9 +93,9 @@ const POWERS_OF_TEN = [
 ];
 
 /**
- * Parses buf[start, end) as a floating point number, by the rules of C's strtod as Redis applies them: sign, decimal or hexadecimal digits,
- * exponent, "inf" and "infinity" in any case. Returns NaN for leading blanks, trailing bytes, "nan", and a finite number that overflows or rounds
- * to zero.
+ * Parses buf[start, end) as a floating point number, by the rules of C's strtod as Redis applies them: sign, decimal or
+ * hexadecimal digits, exponent, "inf" and "infinity" in any case. Returns NaN for leading blanks, trailing bytes,
+ * "nan", and a finite number that overflows or rounds to zero.
  */
 export function parseFloatStrict(buf: Buffer, start: number, end: number): number {
   let i = start;
@@ -131,7 +135,10 @@ function isInf(buf: Buffer, start: number, end: number): boolean {
   );
 }
 
-/** Each digit can match in one place only. Otherwise a long text that is no number would take time by the square of its length. */
+/**
+ * Each digit can match in one place only. Otherwise a long text that is no number would take time by the square of its
+ * length.
+ */
 const DECIMAL = /^(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/;
 const HEXADECIMAL = /^0[xX]([\da-fA-F]*)(?:\.([\da-fA-F]*))?(?:[pP]([+-]?\d+))?$/;
 const INFINITE = /^inf(?:inity)?$/i;

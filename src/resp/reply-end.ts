@@ -18,7 +18,10 @@ export class ReplyScanner {
   knownBytes = 0;
   private owed = 1;
 
-  /** Returns the end of the reply that begins at `start`, or -1 if it is incomplete; the next call must then be for the same reply. */
+  /**
+   * Returns the end of the reply that begins at `start`, or -1 if it is incomplete; the next call must then be for the
+   * same reply.
+   */
   scan(buf: Buffer, start: number, end: number): number {
     let pos = start + this.knownBytes;
     while (this.owed > 0) {
@@ -56,8 +59,8 @@ const FIRST_LINE = /(?:[+-][^\r\n]*|[:(]-?\d+|,[\w.+-]+|#[tf]|_|[$*]-1|[$=*~%](\
 const MAX_DEPTH = 128;
 
 /**
- * Returns true if these bytes are exactly one reply. `replyEnd` and other readers trust their input, so bytes that a client can write must pass this
- * first.
+ * Returns true if these bytes are exactly one reply. `replyEnd` and other readers trust their input, so bytes that a
+ * client can write must pass this first.
  */
 export function isOneReply(bytes: Buffer, resp: number): boolean {
   const text = bytes.toString('latin1');

@@ -4,14 +4,15 @@
  *   buf   | taken over | replies so far |          free          |
  *         0            ^floor           ^pos                     ^buf.length
  *
- * The buffer doubles when it is full. `takeOver` hands the written bytes to a caller that keeps them, because a socket could not send them
- * at once. The writer continues after them, or in a new buffer if little space is left.
+ * The buffer doubles when it is full. `takeOver` hands the written bytes to a caller that keeps them, because a socket
+ * could not send them at once. The writer continues after them, or in a new buffer if little space is left.
  *
- * The buffer does not grow for bytes beyond `max`. The output is then *cut*: further writes only advance `pos`, so a handler that has begun
- * to change data can finish. Whoever sets `max` must check `isCut` before using the bytes.
+ * The buffer does not grow for bytes beyond `max`. The output is then *cut*: further writes only advance `pos`, so a
+ * handler that has begun to change data can finish. Whoever sets `max` must check `isCut` before using the bytes.
  *
  * Invariant 1: bytes below `floor` belong to such callers and are never written again.
- * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: bytes keep their offsets, only `buf` is replaced.
+ * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: bytes keep their offsets, only `buf` is
+ *              replaced.
  */
 import { copyInto } from '../../native-free-shm/bytes.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
@@ -69,7 +70,10 @@ export class ReplyWriter {
   pos = 0;
   /** The RESP version of the client. */
   resp: 2 | 3 = 2;
-  /** Output buffer limit: a client whose replies pass this position is disconnected, so a long reply may stop there unfinished. */
+  /**
+   * Output buffer limit: a client whose replies pass this position is disconnected, so a long reply may stop there
+   * unfinished.
+   */
   max = Number.POSITIVE_INFINITY;
   private floor = 0;
   /** The position of the first byte that was dropped, or NOT_CUT. */
@@ -209,8 +213,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Works like `bulk`, for callers that also have a DataView of the memory of `bytes`, with the same offsets. It is four times as fast for 32 to 128
-   * bytes.
+   * Works like `bulk`, for callers that also have a DataView of the memory of `bytes`, with the same offsets. It is
+   * four times as fast for 32 to 128 bytes.
    */
   bulkView(view: DataView, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
@@ -328,8 +332,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at offsets[i], for `first` <= i < `count`. The offsets
-   * must ascend. The bytes after them move, so marks after the first one become invalid.
+   * Inserts bulk strings into the written bytes: sources[i][starts[i], ends[i]) at offsets[i], for `first` <= i <
+   * `count`. The offsets must ascend. The bytes after them move, so marks after the first one become invalid.
    */
   insertBulks(
     count: number,
@@ -406,8 +410,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Runs `write` in the middle of another client's reply, and returns a copy of what it has written, or null if that exceeds `maxBytes`.
-   * Afterwards the writer is as it was.
+   * Runs `write` in the middle of another client's reply, and returns a copy of what it has written, or null if that
+   * exceeds `maxBytes`. Afterwards the writer is as it was.
    */
   writeAside(maxBytes: number, write: () => void): Buffer | null {
     const { pos, resp, max, isCut } = this;
@@ -423,7 +427,10 @@ export class ReplyWriter {
     return bytes;
   }
 
-  /** Ensures space for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves need it, too. */
+  /**
+   * Ensures space for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves
+   * need it, too.
+   */
   reserve(bytes: number): boolean {
     return this.pos + bytes <= this.limit || this.grow(bytes);
   }
@@ -518,7 +525,10 @@ export class ReplyWriter {
     this.pos = pos + length;
   }
 
-  /** Writes one line. CR and LF in the text would break the protocol: at its end they are dropped, elsewhere they become blanks. */
+  /**
+   * Writes one line. CR and LF in the text would break the protocol: at its end they are dropped, elsewhere they become
+   * blanks.
+   */
   private line(type: number, text: string): void {
     let length = text.length;
     while (length > 0 && lineByte(text.charCodeAt(length - 1)) !== text.charCodeAt(length - 1)) length--;

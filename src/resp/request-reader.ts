@@ -1,14 +1,16 @@
 /**
- * Parses commands from the bytes of a connection: RESP multibulk frames and inline commands. They may arrive in pieces of any size.
+ * Parses commands from the bytes of a connection: RESP multibulk frames and inline commands. They may arrive in pieces
+ * of any size.
  *
- * `read` itself parses a whole, regular frame in the buffer. It is the hottest loop of the server and writes ranges directly into the
- * thread's Args. All other input (incomplete, unusual or wrong frames, and inline commands) goes to `resume`, which keeps its state here:
+ * `read` itself parses a whole, regular frame in the buffer. It is the hottest loop of the server and writes ranges
+ * directly into the thread's Args. All other input (incomplete, unusual or wrong frames, and inline commands) goes to
+ * `resume`, which keeps its state here:
  *
  *   frame   *3\r\n$3\r\nSET\r\n$5\r\nhel|          | = end of the bytes so far
  *           ^0                     ^done  ^scanned  offsets from the frame's first byte
  *
- * Invariant 1: between two reads the state consists of offsets only. So the caller may move the frame to another buffer, and passes the
- *   position of its first byte again.
+ * Invariant 1: between two reads the state consists of offsets only. So the caller may move the frame to another
+ *              buffer, and passes the position of its first byte again.
  * Invariant 2: no byte is scanned twice, even if a frame arrives in many small pieces.
  * Invariant 3: the result does not depend on where the input was cut.
  */
@@ -58,7 +60,10 @@ export class RequestReader {
   readonly maxArguments: number;
   /** The text of the error after PROTOCOL_ERROR, without its code. */
   error = '';
-  /** The min size of the whole frame after NEED_MORE, so that the caller can allocate a large enough buffer at once. Otherwise it is 0. */
+  /**
+   * The min size of the whole frame after NEED_MORE, so that the caller can allocate a large enough buffer at once.
+   * Otherwise it is 0.
+   */
   needBytes = 0;
 
   // The state of an incomplete frame follows. Offsets count from its first byte.
@@ -167,7 +172,10 @@ export class RequestReader {
     return this.resume(buf, pos, end, args);
   }
 
-  /** Switches to the slow path, which keeps the results of the fast path. That has stopped before argument `parsed`, at p. */
+  /**
+   * Switches to the slow path, which keeps the results of the fast path. That has stopped before argument `parsed`, at
+   * p.
+   */
   private cut(buf: Buffer, pos: number, end: number, args: Args, count: number, parsed: number, p: number): number {
     this.kind = KIND_MULTIBULK;
     this.done = this.scanned = p - pos;

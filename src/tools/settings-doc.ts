@@ -1,6 +1,6 @@
 /**
- * Writes skein.conf from the settings table: `npx node src/tools/settings-doc.ts > skein.conf`. A test checks that the committed file is up
- * to date.
+ * Writes skein.conf from the settings table: `npx node src/tools/settings-doc.ts > skein.conf`. A test checks that the
+ * committed file is up to date.
  */
 import '../features/list.ts';
 import type { Setting } from '../config/setting.ts';

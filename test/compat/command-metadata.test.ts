@@ -1,6 +1,6 @@
 /**
- * Compares COMMAND INFO and COMMAND DOCS of every command with Redis 7.0: arity, flags, keys, ACL categories, tips, versions and argument
- * structure. The descriptions are our own. `REDIS_7_2` lists where Redis 7.2 differs.
+ * Compares COMMAND INFO and COMMAND DOCS of every command with Redis 7.0: arity, flags, keys, ACL categories, tips,
+ * versions and argument structure. The descriptions are our own. `REDIS_7_2` lists where Redis 7.2 differs.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { COMMANDS } from '../../src/features/list.ts';
@@ -10,7 +10,9 @@ import { ServerProcess } from '../support/server-process.ts';
 import { allFacts, type Facts, ownFacts } from './command-facts.ts';
 import { isNewerThanStock } from './newer-commands.ts';
 
-/** These properties are not compared, because they follow Redis 7.2 or later (MAXAGE, IFEQ, DIFF …) rather than 7.0.15. */
+/**
+ * These properties are not compared, because they follow Redis 7.2 or later (MAXAGE, IFEQ, DIFF …) rather than 7.0.15.
+ */
 const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'acl|deluser': ['tips'],
   'acl|load': ['tips'],

@@ -1,6 +1,6 @@
 /**
- * Applies suite-edits.ts to a copy of Redis's suites: `node test/compat/edit-suite.ts DIRECTORY skein|stock [OPTIONAL-EDITS…]`.
- * DIRECTORY is the copy of `tests`.
+ * Applies suite-edits.ts to a copy of Redis's suites: `node test/compat/edit-suite.ts DIRECTORY skein|stock
+ * [OPTIONAL-EDITS…]`. DIRECTORY is the copy of `tests`.
  */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,7 +8,10 @@ import { EDITS, OPTIONAL_EDITS, type SuiteEdit } from './suite-edits.ts';
 
 const MARK = ' adapted;';
 
-/** Returns the text of a file after an edit, or null if nothing in it matches. Throws if a test to be marked as adapted is not found. */
+/**
+ * Returns the text of a file after an edit, or null if nothing in it matches. Throws if a test to be marked as adapted
+ * is not found.
+ */
 export function edited(text: string, { after, find, replace, adapts }: Omit<SuiteEdit, 'files'>): string | null {
   const from = after === undefined ? 0 : text.search(overLines(after, ''));
   if (from === -1) return null;
@@ -52,7 +55,10 @@ function marked(text: string, firstLine: string): string {
   return text.replaceAll(`\n${firstLine}\n`, () => `\n${firstLine}${MARK}\n`);
 }
 
-/** Changes the files. Throws if the edit matches nothing, because the suite would then test something else than the table says. */
+/**
+ * Changes the files. Throws if the edit matches nothing, because the suite would then test something else than the
+ * table says.
+ */
 function apply(directory: string, edit: SuiteEdit): void {
   let hasMatched = false;
   for (const name of globSync(edit.files, { cwd: directory })) {

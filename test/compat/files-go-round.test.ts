@@ -1,6 +1,6 @@
 /**
- * Round trips from Redis to Skein and back, as an RDB file and as append-only files. The data has every type and encoding, expiry times,
- * several databases and functions. The digest must be the same at each step.
+ * Round trips from Redis to Skein and back, as an RDB file and as append-only files. The data has every type and
+ * encoding, expiry times, several databases and functions. The digest must be the same at each step.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';

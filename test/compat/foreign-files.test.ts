@@ -1,6 +1,7 @@
 /**
- * Files written by other servers must load, and `skein check` must agree with the loader. The samples are test files of other projects and
- * are stored outside this repository. test/unit/storage/files/foreign-rdb.test.ts loads the RDB files among them.
+ * Files written by other servers must load, and `skein check` must agree with the loader. The samples are test files of
+ * other projects and are stored outside this repository. test/unit/storage/files/foreign-rdb.test.ts loads the RDB
+ * files among them.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -1,4 +1,7 @@
-/** Other projects read the fields of INFO and MEMORY STATS by name. Skein has all fields of Redis except those listed here. */
+/**
+ * Other projects read the fields of INFO and MEMORY STATS by name. Skein has all fields of Redis except those listed
+ * here.
+ */
 import { afterAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
 import { decodeReply } from '../support/reply-reader.ts';
@@ -23,7 +26,10 @@ const LEFT_OUT = [
   ...['used_cpu_sys_main_thread', 'used_cpu_user_main_thread'],
 ];
 
-/** redis_exporter 1.8x turns these fields into gauges and counters. Fields of modules, Sentinel and other servers are omitted. */
+/**
+ * redis_exporter 1.8x turns these fields into gauges and counters. Fields of modules, Sentinel and other servers are
+ * omitted.
+ */
 const EXPORTER = `
   uptime_in_seconds process_id io_threads_active connected_clients blocked_clients maxclients tracking_clients clients_in_timeout_table
   pubsub_clients watching_clients total_watched_keys total_blocking_keys total_blocking_keys_on_nokey client_recent_max_output_buffer
@@ -60,7 +66,9 @@ const ANOTHER_REDIS_DESKTOP_MANAGER = `
   redis_version os process_id used_memory_human used_memory_peak_human used_memory_lua connected_clients
   total_connections_received total_commands_processed db0`;
 
-/** These tools also read these fields of newer servers. Skein has no value for them, and the tools skip missing fields. */
+/**
+ * These tools also read these fields of newer servers. Skein has no value for them, and the tools skip missing fields.
+ */
 const NEWER_LEFT_OUT = ['mem_overhead_db_hashtable_rehashing'];
 
 const fieldsOf = (info: string): string[] =>

@@ -1,4 +1,7 @@
-/** Compares COMMAND INFO of commands that Redis 7.0 lacks with newer servers. Their COMMAND DOCS disagree, so those are skipped. */
+/**
+ * Compares COMMAND INFO of commands that Redis 7.0 lacks with newer servers. Their COMMAND DOCS disagree, so those are
+ * skipped.
+ */
 import { afterAll, expect, test } from 'vitest';
 import type { Command } from '../../src/engine/api/command.ts';
 import { COMMANDS } from '../../src/features/list.ts';

@@ -1,4 +1,7 @@
-/** What Redis 8.8 tells about keys and clients, Skein tells too: keyspace events, INFO keysizes and eventloop_*, the totals of CLIENT INFO. */
+/**
+ * What Redis 8.8 tells about keys and clients, Skein tells too: keyspace events, INFO keysizes and eventloop_*, the
+ * totals of CLIENT INFO.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Command, RespClient } from '../support/resp-client.ts';
 import { referenceServer, SKEIN } from '../support/server-command.ts';

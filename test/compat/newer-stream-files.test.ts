@@ -1,6 +1,6 @@
 /**
- * Streams that use Redis 8 features survive a round trip from Redis 8.8 to Skein and back, in every kind of file. Changes that Redis 7.0
- * can express are journalled in a form that it can load.
+ * Streams that use Redis 8 features survive a round trip from Redis 8.8 to Skein and back, in every kind of file.
+ * Changes that Redis 7.0 can express are journalled in a form that it can load.
  */
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Encodes listpacks, and the ziplists and zipmaps of servers before Redis 7 (src/storage/types/encodings/ziplist.ts has the formats). */
+/**
+ * Encodes listpacks, and the ziplists and zipmaps of servers before Redis 7 (src/storage/types/encodings/ziplist.ts has
+ * the formats).
+ */
 
 const END = 0xff;
 const LONG = 0xfe;

@@ -1,4 +1,6 @@
-/** Skein, started in a directory of Redis, imports the data and leaves the files of Redis unchanged, but for the fence. */
+/**
+ * Skein, started in a directory of Redis, imports the data and leaves the files of Redis unchanged, but for the fence.
+ */
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -47,7 +49,10 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     skeinOptions: { workers: 2, shards: 3 },
   });
 
-  /** Runs Redis until it has data in a base and an increment, then kills it. Returns the server and the digest of its data. */
+  /**
+   * Runs Redis until it has data in a base and an increment, then kills it. Returns the server and the digest of its
+   * data.
+   */
   async function redisData(options: Options = {}): Promise<{ server: ServerProcess; digest: string }> {
     const server = await startStock({ appendonly: 'yes', ...options });
     await fill(server);
@@ -75,7 +80,10 @@ describeWith(['redis-server'], 'importing the files of a Redis server', () => {
     return new Map([...files].filter(([path, content]) => content !== '' || !path.endsWith('.manifest')));
   }
 
-  /** Starts Skein twice in the directory, and checks that it has the data of Redis and has not changed the files of Redis. */
+  /**
+   * Starts Skein twice in the directory, and checks that it has the data of Redis and has not changed the files of
+   * Redis.
+   */
   async function expectTakenOver(directory: string, digest: string): Promise<void> {
     const before = redisFiles(directory);
     const server = await servers.start(skein(directory));

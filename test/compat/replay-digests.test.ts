@@ -1,6 +1,6 @@
 /**
- * The journal captures the effects of random commands of all types. The digests must be the same after kill -9 and a restart, after a
- * rewrite of the journal, and in a Redis server that loads each shard's directory.
+ * The journal captures the effects of random commands of all types. The digests must be the same after kill -9 and a
+ * restart, after a rewrite of the journal, and in a Redis server that loads each shard's directory.
  */
 import { join } from 'node:path';
 import fc from 'fast-check';
@@ -21,7 +21,10 @@ const DATABASES = 16;
 const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };
 const seeds = [Number(process.env['REPLAY_SEED'] ?? Math.floor(Math.random() * 2 ** 31))];
 
-/** The generators omit these commands because two servers would diverge. Here only the journal is compared, so they can run. */
+/**
+ * The generators omit these commands because two servers would diverge. Here only the journal is compared, so they can
+ * run.
+ */
 const RANDOM: Command[] = [
   ['SADD', 's:1', 'a', 'b', 'c', 1, 2, 3, 4],
   ['SPOP', 's:1'],

@@ -1,6 +1,6 @@
 /**
- * Scripts reply as in Redis, byte for byte: conversions between Lua and both protocols, errors, the redis table and the libraries. Intended
- * differences are listed in docs/guide/differences.md and are not tested here.
+ * Scripts reply as in Redis, byte for byte: conversions between Lua and both protocols, errors, the redis table and the
+ * libraries. Intended differences are listed in docs/guide/differences.md and are not tested here.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';

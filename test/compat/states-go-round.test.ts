@@ -1,6 +1,6 @@
 /**
- * Random commands run on Redis and on Skein, and each server must load the RDB file of the other to the same state. Skein runs in this
- * process.
+ * Random commands run on Redis and on Skein, and each server must load the RDB file of the other to the same state.
+ * Skein runs in this process.
  *
  *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/compat/states-go-round.test.ts     longer, with other commands
  */
@@ -33,7 +33,10 @@ const MAX_COMMANDS = 40;
 const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 /** These fields are not compared. Redis 7.2 computes the lag of a group more accurately than 7.0. */
 const OPEN_FIELDS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'lag', ...FIELDS_OF_REDIS_8]);
-/** Skein counts deliveries up to 2^48 - 1 and stores times up to 2^53. The delivery counts of Redis overflow beyond 2^63. */
+/**
+ * Skein counts deliveries up to 2^48 - 1 and stores times up to 2^53. The delivery counts of Redis overflow beyond
+ * 2^63.
+ */
 const LARGE_NUMBERS = /(?<!\w)"?-?\d{15,}"?(?!\w)/g;
 
 /** Records the state of each key. `answers` has the replies to the queries about `keys`, in the same order. */

@@ -1,18 +1,23 @@
-/** All changes that the runners make to their copy of Redis's suites, each with its reason. edit-suite.ts applies them. */
+/**
+ * All changes that the runners make to their copy of Redis's suites, each with its reason. edit-suite.ts applies them.
+ */
 
 export interface SuiteEdit {
   /** A pattern of paths in the suite's directory `tests`. */
   readonly files: string;
   /** Only the text from the first match of this pattern on is searched. */
   readonly after?: RegExp;
-  /** Every match is replaced, or only the first one behind `after`. `^` and `$` match at lines. It is an error if nothing matches. */
+  /**
+   * Every match is replaced, or only the first one behind `after`. `^` and `$` match at lines. It is an error if
+   * nothing matches.
+   */
   readonly find: string | RegExp;
   /** `$&` and `$1` work as in `String.replace`. */
   readonly replace: string;
   /**
-   * Is set if an assertion changes or goes, or the commands and data change that it is about. The test then counts as adapted, not as
-   * passed. `true` names the test around each match, a pattern matches the first lines of the tests, and with `'itself'` the new code
-   * calls `adapted` when it deviates. Stock Redis runs without these edits.
+   * Is set if an assertion changes or goes, or the commands and data change that it is about. The test then counts as
+   * adapted, not as passed. `true` names the test around each match, a pattern matches the first lines of the tests,
+   * and with `'itself'` the new code calls `adapted` when it deviates. Stock Redis runs without these edits.
    */
   readonly adapts?: true | RegExp | 'itself';
 }
@@ -33,7 +38,8 @@ const NEWER_BEHAVIOUR: SuiteEdit[] = [
       '    if {$val eq {listpack} && $enc in {quicklist hashtable} && [r type $key] in {list set}} {adapted; return}\n$&',
     adapts: 'itself',
   },
-  // 7.2 has other words in the errors of users, has `sanitize-payload` in each description, and keeps rules that have no effect.
+  // 7.2 has other words in the errors of users, has `sanitize-payload` in each description, and keeps rules that have
+  // no effect.
   { files: 'unit/acl*.tcl', find: /\*NOPERM\*(channel|key)s\*/, replace: '*NOPERM*$1*', adapts: true },
   {
     files: 'unit/acl*.tcl',
@@ -96,7 +102,8 @@ const DIFFERENCES: SuiteEdit[] = [
   { files: 'unit/scripting.tcl', find: 'a b c d] eq {1 {} 3 4}', replace: 'a b c d] eq {1 2 3 4}', adapts: true },
   // A move between lists is one record only if both are in one shard.
   { files: REPLICATION, find: /(brpoplpush|blmove) ([ac]) ([bd]) /, replace: '$1 $2 $3{$2} ', adapts: true },
-  // A thread writes snapshots, not a child process. The snapshot of a synchronization is not kept, so it ends with its last replica.
+  // A thread writes snapshots, not a child process. The snapshot of a synchronization is not kept, so it ends with its
+  // last replica.
   { files: REPLICATION, find: ', killing fork child', replace: '', adapts: true },
   {
     files: REPLICATION,
@@ -152,14 +159,16 @@ const SILENT_SERVERS: SuiteEdit[] = [
     replace:
       'exec kill -SIGSTOP [srv 0 pid]; $master client kill type replica; after [expr {int($delay*1000)}]; exec kill -SIGCONT [srv 0 pid]',
   },
-  // Another worker serves PSYNC while EXEC runs, so a replica that is not stopped can be back before the backlog overflows.
+  // Another worker serves PSYNC while EXEC runs, so a replica that is not stopped can be back before the backlog
+  // overflows.
   {
     files: REPLICATION,
     after: /# force the replica to try another full sync/,
     find: /\$master multi[\s\S]*?\$master exec/,
     replace: `exec kill -SIGSTOP [srv -1 pid]; $&; ${waitFor('[s 0 connected_slaves] == 0', 'not killed', '100 10')}; exec kill -SIGCONT [srv -1 pid]`,
   },
-  // CLIENT KILL closes the link to the master only after the transaction, which sleeps here. So the link is cut before it.
+  // CLIENT KILL closes the link to the master only after the transaction, which sleeps here. So the link is cut before
+  // it.
   {
     files: 'cluster/tests/06-*.tcl',
     find: /R 5 multi(\s+)R 5 client kill .*([\s\S]*?)R 0 CLIENT PAUSE 60000/,
@@ -187,7 +196,8 @@ const OTHER_THREADS: SuiteEdit[] = [
     replace: waitFor('$1', 'still connected', '100 50'),
     adapts: true,
   },
-  // The write that must come before FAILOVER has another worker, so its reply is awaited. The replicas notice the lost link a moment later.
+  // The write that must come before FAILOVER has another worker, so its reply is awaited. The replicas notice the lost
+  // link a moment later.
   {
     files: 'integration/failover.tcl',
     after: /test \{failover aborts if target rejects sync request\}/,
@@ -205,7 +215,8 @@ const OTHER_THREADS: SuiteEdit[] = [
     find: /r psync replicationid offset_str.*/,
     replace: '$&; verify_log_message 0 "*wrong offset*" 0',
   },
-  // Another worker may not have seen yet that the subscribers of the test before have gone, and PUBLISH would count them.
+  // Another worker may not have seen yet that the subscribers of the test before have gone, and PUBLISH would count
+  // them.
   {
     files: 'unit/pubsub{,shard}.tcl',
     find: /^ {4}test .*(SUBSCRIBE|NUMPAT|PubSub|PUBSUB).* \{$/,

@@ -1,4 +1,7 @@
-/** The arrays and vector sets of Redis 8.8 stop a start and a replica, or with skip-unknown-types are left out and listed. */
+/**
+ * The arrays and vector sets of Redis 8.8 stop a start and a replica, or with skip-unknown-types are left out and
+ * listed.
+ */
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

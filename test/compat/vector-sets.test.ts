@@ -1,4 +1,7 @@
-/** Vector sets beside those of Redis 8.8: the same replies, and a replica that follows it. `VECTOR_COMMANDS` sets the length of the random runs. */
+/**
+ * Vector sets beside those of Redis 8.8: the same replies, and a replica that follows it. `VECTOR_COMMANDS` sets the
+ * length of the random runs.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { VECTOR_SET_COMMANDS } from '../../src/features/vector-sets/vector-set-commands.ts';
 import { SeededChoice } from '../e2e/differential/seeded-choice.ts';
@@ -29,7 +32,10 @@ const GRAPH_FACTS = /^(max-level|vset-uid|hnsw-max-node-uid)$/;
 const OPERANDS = `.n .n .n .s .t .list .none .text 0 1 2 -1 2.5 1e1 "a" 'ab' "2" "" null [1,2,"a"] []`.split(' ');
 const OPERATORS = '+ - * / % ** == == != < <= > >= and && or || in in'.split(' ');
 
-/** Commands with their words between blanks; `_` is an empty word. VLINKS of an element is not here, because Redis draws its layers at random. */
+/**
+ * Commands with their words between blanks; `_` is an empty word. VLINKS of an element is not here, because Redis draws
+ * its layers at random.
+ */
 const FIXED = `SET s x;VADD q VALUES 3 1 2 -3.3 a;VADD q VALUES 3 3 2 1 b SETATTR {"x":1};VADD q VALUES 3 0 0 0 z SETATTR _;VGETATTR q z;VEMB q z
   VEMB q z RAW;VEMB q a RAW;VEMB q a x;VADD b VALUES 3 1 0 -3 a BIN;VEMB b a RAW;VLINKS q a x;VLINKS q no;VLINKS no a;TYPE q
   OBJECT ENCODING q;VADD q VALUES 3 1 2 3 c NOQUANT;VADD q VALUES 3 1 2 3 c M 5;VADD q VALUES 2 1 2 c;VADD q REDUCE 2 VALUES 3 1 2 3 c

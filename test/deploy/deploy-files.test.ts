@@ -1,4 +1,7 @@
-/** Checks the files of deploy/ with their own tools, and runs what the image and the chart would run. No container engine is needed. */
+/**
+ * Checks the files of deploy/ with their own tools, and runs what the image and the chart would run. No container
+ * engine is needed.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -66,7 +69,10 @@ test('a server has every metric of the rules and the dashboard', async () => {
   expect(used.filter((name) => !known.includes(name))).toEqual([]);
 });
 
-/** Starts `command` as process 1 of new namespaces, with the paths of a container in a directory. Then it probes, writes, and sends SIGTERM. */
+/**
+ * Starts `command` as process 1 of new namespaces, with the paths of a container in a directory. Then it probes,
+ * writes, and sends SIGTERM.
+ */
 async function runAsContainer(command: string[], config: string, probes: string[][]): Promise<void> {
   const root = mkdtempSync(join(home, 'root-'));
   const inRoot = (text: string): string => text.replace(/\/(data|etc\/skein|run\/secrets)\b/g, `${root}$&`);
@@ -106,8 +112,8 @@ async function runAsContainer(command: string[], config: string, probes: string[
 }
 
 /**
- * Returns a function that renders the chart with new values, over a release that has the values `before` and `ready` pods. A copy of the
- * chart gets these objects in place of those that it would look up in a cluster.
+ * Returns a function that renders the chart with new values, over a release that has the values `before` and `ready`
+ * pods. A copy of the chart gets these objects in place of those that it would look up in a cluster.
  */
 function releaseWith(before: string, ready: number): (values: string) => string {
   const chart = mkdtempSync(join(home, 'chart-'));

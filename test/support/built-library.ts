@@ -1,4 +1,7 @@
-/** The library as users get it. Its build replaces some modules, so tests of the sources alone do not show that it works. */
+/**
+ * The library as users get it. Its build replaces some modules, so tests of the sources alone do not show that it
+ * works.
+ */
 import { createRequire } from 'node:module';
 import { bundleLibrary } from '../../build/cached-build.ts';
 

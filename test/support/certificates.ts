@@ -1,5 +1,6 @@
 /**
- * Creates X.509 certificates for TLS tests without an external program. Node.js can read certificates, but cannot write them.
+ * Creates X.509 certificates for TLS tests without an external program. Node.js can read certificates, but cannot write
+ * them.
  *
  * A certificate is a tree of DER values: a tag, the length, the content (RFC 5280).
  */
@@ -50,8 +51,9 @@ function pem(title: string, bytes: Buffer): string {
 }
 
 /**
- * Creates a certificate for localhost, signed by `issuer`. Without an issuer it is a CA certificate. `kind` is the key type: RSA is more
- * common on servers, but slower. `uris` are further alternative names. `validFromMs` begins the two years for which it is valid.
+ * Creates a certificate for localhost, signed by `issuer`. Without an issuer it is a CA certificate. `kind` is the key
+ * type: RSA is more common on servers, but slower. `uris` are further alternative names. `validFromMs` begins the two
+ * years for which it is valid.
  */
 export function makeCertificate(
   name: string,

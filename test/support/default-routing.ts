@@ -1,8 +1,10 @@
 /**
- * Which test files run their servers with the default routing: half of them, chosen by name. With it one worker serves the light load of a
- * test, as it does for users. The others spread their connections over all workers (`connection-routing even`), so that races can show.
+ * Which test files run their servers with the default routing: half of them, chosen by name. With it one worker serves
+ * the light load of a test, as it does for users. The others spread their connections over all workers
+ * (`connection-routing even`), so that races can show.
  *
- * `node test/support/default-routing.ts` prints the files of the first half. `.ci/full` runs them a second time, with spread connections.
+ * `node test/support/default-routing.ts` prints the files of the first half. `.ci/full` runs them a second time, with
+ * spread connections.
  */
 import { globSync } from 'node:fs';
 import { basename } from 'node:path';

@@ -9,7 +9,10 @@ const NO_FEATURES: Plant = {
   replacement: 'declareFeatures(true ? [] : [',
 };
 
-/** Returns the start options of a server without features. The variable tells ServerProcess to pass no setting of a feature. */
+/**
+ * Returns the start options of a server without features. The variable tells ServerProcess to pass no setting of a
+ * feature.
+ */
 export function withoutFeatures() {
   return planted([NO_FEATURES], { SKEIN_NO_FEATURES: 'yes' });
 }

@@ -1,8 +1,10 @@
 /**
- * Allocates ports for test servers. A port must stay free while its server starts or restarts, and clients of a stopped server must not
- * reach the server of another test. Ephemeral ports guarantee neither, because any process may get them next.
+ * Allocates ports for test servers. A port must stay free while its server starts or restarts, and clients of a stopped
+ * server must not reach the server of another test. Ephemeral ports guarantee neither, because any process may get them
+ * next.
  *
- * So the ports lie below the ephemeral range, in blocks. A process owns a block while it listens on the block's first port.
+ * So the ports lie below the ephemeral range, in blocks. A process owns a block while it listens on the block's first
+ * port.
  */
 import net from 'node:net';
 

@@ -1,6 +1,6 @@
 /**
- * Orders the test files: server tests before unit tests, and the longest first. That way no long file runs alone at the end while the other
- * core is idle, and files that share processes run consecutively.
+ * Orders the test files: server tests before unit tests, and the longest first. That way no long file runs alone at the
+ * end while the other core is idle, and files that share processes run consecutively.
  */
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 

@@ -6,7 +6,10 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 
 const INSTALLED = join(PROJECT_DIRECTORY, 'node_modules/.cache/node-versions');
 
-/** The oldest version that `engines` allows, and a recent one of each older LTS line. They are pinned, so that a release cannot turn CI red. */
+/**
+ * The oldest version that `engines` allows, and a recent one of each older LTS line. They are pinned, so that a release
+ * cannot turn CI red.
+ */
 export const OTHER_VERSIONS = ['22.12.0', '22.24.0', '24.24.0'];
 
 /** Returns the newest of those versions, or the project's own, with this major number. Throws if there is none. */

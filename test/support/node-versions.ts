@@ -1,8 +1,10 @@
 /**
  * Runs tests with servers on the Node.js versions that package.json supports: node-installs.ts lists them. The server
- * is the built package, because the oldest versions cannot run TypeScript. The tests themselves run on the project's own version.
+ * is the built package, because the oldest versions cannot run TypeScript. The tests themselves run on the project's
+ * own version.
  *
- * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files, and it stands for its line.
+ * `node test/support/node-versions.ts [--short | FILE…]`. With `--short`, only the oldest version gets all files, and
+ * it stands for its line.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -10,7 +12,10 @@ import { bundleServer } from '../../build/cached-build.ts';
 import { installNode, OTHER_VERSIONS } from './node-installs.ts';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
-/** These files cover startup, saving and loading all types, and uses of Node.js internals: io_uring, socket passing and Unix socket modes. */
+/**
+ * These files cover startup, saving and loading all types, and uses of Node.js internals: io_uring, socket passing and
+ * Unix socket modes.
+ */
 const SHORT_FILES = [
   'test/compat/states-go-round.test.ts',
   'test/e2e/server/socket-passage.test.ts',

@@ -1,4 +1,7 @@
-/** Files and recorded answers of other projects. They are not in the repository: docs/internals/tests.md says where they come from. */
+/**
+ * Files and recorded answers of other projects. They are not in the repository: docs/internals/tests.md says where they
+ * come from.
+ */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { PROJECT_DIRECTORY } from './server-command.ts';

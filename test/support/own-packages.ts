@@ -1,6 +1,6 @@
 /**
- * Frameworks, bundlers, rival stores and the site would double `npm install`. So the directories that need them have a package.json and a
- * lock file of their own, and whatever runs there installs them first.
+ * Frameworks, bundlers, rival stores and the site would double `npm install`. So the directories that need them have a
+ * package.json and a lock file of their own, and whatever runs there installs them first.
  *
  * `node test/support/own-packages.ts [DIRECTORY…]` installs the packages of these directories, or of all.
  */
@@ -14,7 +14,9 @@ export const FRAMEWORKS = 'test/e2e/frameworks';
 export const TOOLCHAINS = 'test/e2e/toolchains';
 export const WITH_OWN_PACKAGES = [FRAMEWORKS, TOOLCHAINS, 'test/knip', 'bench', 'docs'];
 
-/** Installs what the lock file of a directory of the project names, unless that is there already. Throws if npm fails. */
+/**
+ * Installs what the lock file of a directory of the project names, unless that is there already. Throws if npm fails.
+ */
 function install(directory: string): void {
   const cwd = join(PROJECT_DIRECTORY, directory);
   const lock = readFileSync(join(cwd, 'package-lock.json'), 'utf8');
@@ -26,7 +28,10 @@ function install(directory: string): void {
   writeFileSync(installed, lock);
 }
 
-/** Vitest calls this for a project of which some test is to run. The guides' examples, which run with the toolchains, use frameworks. */
+/**
+ * Vitest calls this for a project of which some test is to run. The guides' examples, which run with the toolchains,
+ * use frameworks.
+ */
 export function setup({ name }: TestProject): void {
   install(FRAMEWORKS);
   if (name === 'toolchains') install(TOOLCHAINS);

@@ -1,8 +1,10 @@
 /**
- * Replaces the source of some modules in a server that runs from its sources, so that the product needs no test switch. It applies to the
- * main thread and to the workers, which inherit node's options. planted-server.ts supplies the replacements.
+ * Replaces the source of some modules in a server that runs from its sources, so that the product needs no test switch.
+ * It applies to the main thread and to the workers, which inherit node's options. planted-server.ts supplies the
+ * replacements.
  *
- *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/support/plant.ts src/main.ts
+ *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/support/plant.ts
+ *   src/main.ts
  *
  * The path must be absolute, because the server changes its directory before it starts threads.
  */

@@ -1,4 +1,6 @@
-/** Start options for a server with planted faults: parts of its sources are replaced before it loads them (plant.ts). */
+/**
+ * Start options for a server with planted faults: parts of its sources are replaced before it loads them (plant.ts).
+ */
 import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -26,8 +28,8 @@ export function busy(microseconds: number): string {
  */
 export const WITH_HUNTS = process.env['HUNTS'] === '1';
 
-// Planted servers have their own compile cache. Entries are validated against the source, so sharing would be safe, but planted code should
-// not fill the real server's cache.
+// Planted servers have their own compile cache. Entries are validated against the source, so sharing would be safe, but
+// planted code should not fill the real server's cache.
 export const PLANTED_CODE_CACHE = join(tmpdir(), 'skein-planted-code');
 
 function replaced(source: string, { file, text, replacement }: Plant): string {
@@ -37,13 +39,19 @@ function replaced(source: string, { file, text, replacement }: Plant): string {
   return parts.join(replacement);
 }
 
-/** Returns the planted module as JavaScript. Otherwise every server thread would load the TypeScript compiler, which is slow. */
+/**
+ * Returns the planted module as JavaScript. Otherwise every server thread would load the TypeScript compiler, which is
+ * slow.
+ */
 function plantedModule(file: string, plants: readonly Plant[]): [string, string] {
   const source = readFileSync(join(PROJECT_DIRECTORY, file), 'utf8');
   return [`SKEIN_PLANTED ${file}`, stripTypeScriptTypes(plants.reduce(replaced, source))];
 }
 
-/** Returns start options for Skein with these plants, whatever the server under test is. Without plants it uses the fast bundle. */
+/**
+ * Returns start options for Skein with these plants, whatever the server under test is. Without plants it uses the fast
+ * bundle.
+ */
 export function planted(plants: readonly Plant[], env: Readonly<Record<string, string>> = {}) {
   if (plants.length === 0) return { command: SKEIN, nodeOptions: [], env } satisfies StartOptions;
   const modules = Map.groupBy(plants, ({ file }) => file);

@@ -1,4 +1,7 @@
-/** Builds the version from which upgrades are tested. It comes from the history of git, so a shallow clone cannot do that. */
+/**
+ * Builds the version from which upgrades are tested. It comes from the history of git, so a shallow clone cannot do
+ * that.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -8,7 +8,10 @@ import fc from 'fast-check';
 const wanted = process.env['PROPERTY_SEED'] ?? '20261121';
 if (wanted !== 'random') fc.configureGlobal({ seed: Number(wanted) });
 
-/** Returns the seed for a test with its own random generator: the environment variable `name`, or else one based on PROPERTY_SEED. */
+/**
+ * Returns the seed for a test with its own random generator: the environment variable `name`, or else one based on
+ * PROPERTY_SEED.
+ */
 export function seedOf(name: string): number {
   return Number(process.env[name] ?? (wanted === 'random' ? Date.now() : Number(wanted)) % 100_000);
 }

@@ -1,7 +1,7 @@
 /**
  * Finds the boundaries of RESP2 and RESP3 replies in a byte stream, and decodes them.
- * The ends are found without decoding, so that tests can compare replies byte for byte. It shares no code with src/resp,
- * so that a misreading of the protocol there cannot cancel out.
+ * The ends are found without decoding, so that tests can compare replies byte for byte. It shares no code with
+ * src/resp, so that a misreading of the protocol there cannot cancel out.
  */
 
 /** An error reply. It is a value rather than an exception, so that tests can inspect it. */

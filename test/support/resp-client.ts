@@ -1,5 +1,6 @@
 /**
- * A raw RESP client for tests: pipelines, keeps reply bytes, speaks RESP2 or RESP3, sends malformed bytes when asked to.
+ * A raw RESP client for tests: pipelines, keeps reply bytes, speaks RESP2 or RESP3, sends malformed bytes when asked
+ * to.
  */
 import net from 'node:net';
 import { decodeReply, type Reply, ReplyError, type ReplyPush, replyEnd } from './reply-reader.ts';

@@ -1,6 +1,6 @@
 /**
- * The global setup of tests with servers. They start the bundle of the current sources (build/cached-build.ts), unless they plant faults,
- * which need the sources, or select another server (server-command.ts).
+ * The global setup of tests with servers. They start the bundle of the current sources (build/cached-build.ts), unless
+ * they plant faults, which need the sources, or select another server (server-command.ts).
  */
 import { bundleServer } from '../../build/cached-build.ts';
 import { PLANTED_CODE_CACHE } from './planted-server.ts';
@@ -9,8 +9,8 @@ import { ServerProcess, type StartOptions } from './server-process.ts';
 import { waitUntil } from './wait-until.ts';
 
 /**
- * Vitest calls this before the first test, to fill the compile cache. Only a server that exits cleanly writes that cache, and most test
- * servers are killed, so on a fresh machine each of them would compile everything again.
+ * Vitest calls this before the first test, to fill the compile cache. Only a server that exits cleanly writes that
+ * cache, and most test servers are killed, so on a fresh machine each of them would compile everything again.
  */
 export async function setup(): Promise<void> {
   // Each project with servers calls this.

@@ -34,7 +34,10 @@ export function referenceProgram(name: ReferenceName | 'redis-py-7' | 'deploy-to
   return existsSync(path) ? path : null;
 }
 
-/** Returns a newer server that test/compat/install-references.sh installs, or null if it is missing. Its tests are then skipped. */
+/**
+ * Returns a newer server that test/compat/install-references.sh installs, or null if it is missing. Its tests are then
+ * skipped.
+ */
 export function referenceServer(name: ReferenceName): ServerCommand | null {
   const program = referenceProgram(name, 'redis-server');
   return program === null ? null : { kind: 'stock', program, args: [] };

@@ -1,6 +1,6 @@
 /**
- * Starts a server on a free port in its own directory, and waits until it is ready. The server is killed when the test process exits,
- * however that happens.
+ * Starts a server on a free port in its own directory, and waits until it is ready. The server is killed when the test
+ * process exits, however that happens.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -33,7 +33,10 @@ export interface StartOptions {
   /** Options of node itself (`--import …`), before the program's first argument. Skein only. */
   readonly nodeOptions?: readonly string[];
   readonly readyWithinMs?: number;
-  /** If true, Skein sets up its environment and re-executes itself, as it does for a user. Otherwise the environment is prepared for it. */
+  /**
+   * If true, Skein sets up its environment and re-executes itself, as it does for a user. Otherwise the environment is
+   * prepared for it.
+   */
   readonly startsOver?: boolean;
   /** If true, the server keeps its own defaults for persistence, replication, routing and transport. */
   readonly hasDefaults?: boolean;
@@ -65,8 +68,9 @@ const PREPARED: Readonly<Record<string, string>> = {
     : { GLIBC_TUNABLES: libcTunables(false), SKEIN_HUGE_PAGES: 'no' }),
 };
 /**
- * Most servers of tests live for a second, so what pays off over days only costs them CPU: threads that help to collect garbage, and more
- * inlining than V8's default, which is named here. Redis's suites and the benchmarks run without these options.
+ * Most servers of tests live for a second, so what pays off over days only costs them CPU: threads that help to collect
+ * garbage, and more inlining than V8's default, which is named here. Redis's suites and the benchmarks run without
+ * these options.
  */
 const SHORT_LIVED =
   process.env['VITEST'] === undefined ? [] : ['--max-inlined-bytecode-size=460', '--single-threaded-gc'];
@@ -119,7 +123,9 @@ export class ServerProcess {
     this.child.stderr?.on('data', (chunk) => this.collect(String(chunk)));
   }
 
-  /** Starts a server and waits for `Ready to accept`. If the port has been taken meanwhile, it retries with another one. */
+  /**
+   * Starts a server and waits for `Ready to accept`. If the port has been taken meanwhile, it retries with another one.
+   */
   static async start(start: StartOptions): Promise<ServerProcess> {
     for (let attempt = 1; ; attempt++) {
       const server = await ServerProcess.spawn(start);
@@ -202,7 +208,10 @@ export class ServerProcess {
     this.child.stderr?.destroy();
   }
 
-  /** Sends a signal. After SIGSTOP it returns when the process has stopped: until one thread has taken the signal, the others serve on. */
+  /**
+   * Sends a signal. After SIGSTOP it returns when the process has stopped: until one thread has taken the signal, the
+   * others serve on.
+   */
   signal(signal: NodeJS.Signals): void {
     if (!this.child.kill(signal) || signal !== 'SIGSTOP') return;
     const deadline = performance.now() + TIMEOUT_MS;

@@ -34,7 +34,10 @@ export async function tlsOptions(certificate = FILES.server): Promise<Options & 
   };
 }
 
-/** Resolves after the handshake. With TLS 1.3, a server that refuses the client's certificate closes the connection after that. */
+/**
+ * Resolves after the handshake. With TLS 1.3, a server that refuses the client's certificate closes the connection
+ * after that.
+ */
 export async function connectTls(port: number, options: tls.ConnectionOptions = {}): Promise<tls.TLSSocket> {
   const { cert, key } = CLIENT;
   const socket = tls.connect({ port, host: '127.0.0.1', ca: AUTHORITY.cert, cert, key, ...options });

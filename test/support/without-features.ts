@@ -1,4 +1,6 @@
-/** Runs the tests of a single server against one that has an empty list of features: `npm run test:long -- no-features`. */
+/**
+ * Runs the tests of a single server against one that has an empty list of features: `npm run test:long -- no-features`.
+ */
 import { spawnSync } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { withoutFeatures } from './feature-lists.ts';

@@ -1,4 +1,7 @@
-/** Changes the owners of shards, the number of workers and the workers of connections while a test runs. The server needs `enable-debug-command`. */
+/**
+ * Changes the owners of shards, the number of workers and the workers of connections while a test runs. The server
+ * needs `enable-debug-command`.
+ */
 import { dice } from '../e2e/checkers/concurrent-clients.ts';
 import { ConnectionLost, type RespClient } from './resp-client.ts';
 import type { ServerProcess } from './server-process.ts';

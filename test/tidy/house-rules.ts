@@ -1,4 +1,7 @@
-/** The project's code rules, as functions from source text to violations. They scan text, because TypeScript 7 has no stable compiler API. */
+/**
+ * The project's code rules, as functions from source text to violations. They scan text, because TypeScript 7 has no
+ * stable compiler API.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 
@@ -43,7 +46,9 @@ interface Ban {
 }
 
 const nowhere = () => false;
-/** The directories that deal with the outside world. All others get clock, randomness, files and sockets as parameters. */
+/**
+ * The directories that deal with the outside world. All others get clock, randomness, files and sockets as parameters.
+ */
 const EDGES =
   /^(workers|bench|build|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
 const edges = (path: string) => EDGES.test(path);
@@ -107,7 +112,10 @@ export function misshapen(source: Source): string[] {
   return complaints;
 }
 
-/** Returns the lines of comments that are longer than code may be. Drawings and tables, which are indented, may be wider. */
+/**
+ * Returns the lines of comments that are longer than code may be. Drawings and tables, which are indented, may be
+ * wider.
+ */
 export function longComments({ path, text }: Source): string[] {
   if (GENERATED.test(path)) return [];
   const isProse = (line: string): boolean => /^\s*(\/\*\*?|\*|\/\/) (?! |biome-ignore)/.test(line);

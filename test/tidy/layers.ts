@@ -11,7 +11,10 @@ function featureDirectories(): string[] {
   return [...new Set(names.map((name) => `src/features/${directoryOf(name)}`))];
 }
 
-/** A file may import from its own layer and from those before it. Every source file belongs to the longest path that matches. */
+/**
+ * A file may import from its own layer and from those before it. Every source file belongs to the longest path that
+ * matches.
+ */
 export const LAYERS = [
   'native-free-shm',
   'src/env',

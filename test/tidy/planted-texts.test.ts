@@ -1,4 +1,7 @@
-/** Planted faults quote the sources. Their tests are slow and run late, so this one finds outdated quotations before a commit. */
+/**
+ * Planted faults quote the sources. Their tests are slow and run late, so this one finds outdated quotations before a
+ * commit.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';

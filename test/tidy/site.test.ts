@@ -1,4 +1,7 @@
-/** The parts of the site that are our own: the references, and the check of links. `npm run docs` builds the site itself. */
+/**
+ * The parts of the site that are our own: the references, and the check of links. `npm run docs` builds the site
+ * itself.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

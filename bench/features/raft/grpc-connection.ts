@@ -1,6 +1,6 @@
 /**
- * gRPC calls with small messages, one at a time, on a bare socket. With node:http2 a call costs the load generator about 100 µs, which
- * would take CPU away from etcd.
+ * gRPC calls with small messages, one at a time, on a bare socket. With node:http2 a call costs the load generator
+ * about 100 µs, which would take CPU away from etcd.
  */
 import { once } from 'node:events';
 import net from 'node:net';

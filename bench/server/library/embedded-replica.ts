@@ -59,7 +59,10 @@ type Autocannon = (options: { url: string; connections: number; duration: number
 const autocannon: Autocannon = createRequire(import.meta.url)('autocannon');
 /** A run ends with the first sample after its time. */
 const SAMPLE_MS = 50;
-/** V8 compiles for the first seconds of a load, and for longer the more code it runs. A service that runs for days is past that. */
+/**
+ * V8 compiles for the first seconds of a load, and for longer the more code it runs. A service that runs for days is
+ * past that.
+ */
 const WARM_UP_SECONDS = 2.5;
 
 const children: ChildProcess[] = [];
@@ -102,7 +105,10 @@ async function measure(
   };
 }
 
-/** Returns the row of a service. Its ratios are taken within each round, so a change in the machine's speed between rounds does not count. */
+/**
+ * Returns the row of a service. Its ratios are taken within each round, so a change in the machine's speed between
+ * rounds does not count.
+ */
 function rowOf(name: string, rounds: Stats[], reference: Stats[]): string {
   const { perSecond, service, redis } = mediansOf(rounds);
   const ratios = rounds.map((stats, i) => stats['perSecond'] / reference[i]['perSecond']).sort((a, b) => a - b);

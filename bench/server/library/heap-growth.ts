@@ -1,4 +1,7 @@
-/** What a million keys add to the JavaScript heap and to a full collection. Each store is measured in a process of its own, which runs this file. */
+/**
+ * What a million keys add to the JavaScript heap and to a full collection. Each store is measured in a process of its
+ * own, which runs this file.
+ */
 import { execFileSync } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { LRUCache } from 'lru-cache';
@@ -10,7 +13,9 @@ const FEW_KEYS = 1000;
 /** Few and many keys take turns, so that a change in the machine's speed hits both. */
 const ROUNDS = 2;
 
-/** Returns the MB of the heap, and the ms of the shortest full collection: other work on the machine only prolongs one. */
+/**
+ * Returns the MB of the heap, and the ms of the shortest full collection: other work on the machine only prolongs one.
+ */
 function heapState(): number[] {
   const pauses = Array.from({ length: 5 }, () => {
     const began = performance.now();

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- library`: what a call of `server.db` takes beside other stores that a Node.js program can use, with JavaScript strings in and
- * out. It measures the package as it is built.
+ * `npm run bench -- library`: what a call of `server.db` takes beside other stores that a Node.js program can use, with
+ * JavaScript strings in and out. It measures the package as it is built.
  *
  *   --keys 300000    --rounds 21    --only skein,lru-cache
  */
@@ -32,7 +32,9 @@ const count = Number(options.keys);
 const rounds = Number(options.rounds);
 const values = Array.from({ length: 1024 }, (_, i) => Buffer.alloc(VALUE_BYTES, `${i} `).toString());
 
-/** Returns the keys in a random order. They are new strings, as those from a request are: V8 has no hash for them yet. */
+/**
+ * Returns the keys in a random order. They are new strings, as those from a request are: V8 has no hash for them yet.
+ */
 function randomKeys(calls: number): string[] {
   return Array.from({ length: calls }, () => Buffer.from(`user:${Math.floor(Math.random() * count)}`).toString());
 }

@@ -1,5 +1,6 @@
 /**
- * The HTTP service of docs/guide/embedded-replica.md, with a choice of where its data comes from. It sends its port to its parent.
+ * The HTTP service of docs/guide/embedded-replica.md, with a choice of where its data comes from. It sends its port to
+ * its parent.
  *
  *   node shop-service.ts <replica | ioredis | pipelining | heap> <URL of Redis> <path of the built package> <number of products>
  */

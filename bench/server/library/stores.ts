@@ -23,7 +23,10 @@ export interface Store {
   close(): unknown;
 }
 
-/** Each server gets its own copy of the package. With a shared one V8 would compile the calls for both configurations, as in no real program. */
+/**
+ * Each server gets its own copy of the package. With a shared one V8 would compile the calls for both configurations,
+ * as in no real program.
+ */
 async function skein(name: string, directory: string, path: string, options: ServerOptions): Promise<Store> {
   cpSync(dirname(path), `${directory}-package`, { recursive: true });
   const copy = createRequire(import.meta.url)(join(`${directory}-package`, basename(path)));

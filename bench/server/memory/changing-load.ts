@@ -12,7 +12,10 @@ import { peakResidentMb, residentMb } from '../../support/process-use.ts';
 const MB = 2 ** 20;
 export const MAXMEMORY_MB = 200;
 const REPLICA_LIMIT_MB = 64;
-/** Data; Node.js with one worker, large values, the journal and snapshots; snapshot-memory; the backlog and the replica's output. */
+/**
+ * Data; Node.js with one worker, large values, the journal and snapshots; snapshot-memory; the backlog and the
+ * replica's output.
+ */
 export const RULE_MB = 1.4 * MAXMEMORY_MB + 180 + 50 + 2 * 25 + 0.3 * MAXMEMORY_MB + 1 + REPLICA_LIMIT_MB;
 /** At this rate each phase replaces most of the data. */
 const BYTES_PER_SECOND = 4 * MB;

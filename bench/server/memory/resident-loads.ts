@@ -1,4 +1,7 @@
-/** Loads that have made the process much larger than its data. Each returns resident MB, and works for Redis and Valkey, too. */
+/**
+ * Loads that have made the process much larger than its data. Each returns resident MB, and works for Redis and Valkey,
+ * too.
+ */
 import type { RespClient } from '../../../test/support/resp-client.ts';
 import type { Options, ServerProcess } from '../../../test/support/server-process.ts';
 import { pauseFor } from '../../../test/support/wait-until.ts';
@@ -32,7 +35,10 @@ async function listsInTurn(client: RespClient): Promise<void> {
   }
 }
 
-/** Writes `bytesPerSize` of values of each size, and deletes all but one key in 25. So the slabs of each size stay in use, nearly empty. */
+/**
+ * Writes `bytesPerSize` of values of each size, and deletes all but one key in 25. So the slabs of each size stay in
+ * use, nearly empty.
+ */
 async function driftingSizes(client: RespClient, bytesPerSize: number): Promise<void> {
   const BATCH = 500;
   for (let size = 400; size <= 3400; size += 300) {

@@ -1,6 +1,7 @@
 /**
- * A load from inside a server, so that neither sockets nor a load generator take its cores. The server loads this file with `--import`.
- * Each worker then takes plans on a Unix socket in the data directory, and runs them through ordinary connections, journals included.
+ * A load from inside a server, so that neither sockets nor a load generator take its cores. The server loads this file
+ * with `--import`. Each worker then takes plans on a Unix socket in the data directory, and runs them through ordinary
+ * connections, journals included.
  */
 import net from 'node:net';
 import { isMainThread } from 'node:worker_threads';

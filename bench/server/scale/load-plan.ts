@@ -5,7 +5,10 @@ export const KEYS = 1_000_000;
 export const CONNECTIONS = 16;
 export const PIPELINE = 16;
 
-/** `get` and `set` answer with commands per second. `watch` answers with the share of time in which another worker holds a latch. */
+/**
+ * `get` and `set` answer with commands per second. `watch` answers with the share of time in which another worker holds
+ * a latch.
+ */
 export interface Plan {
   readonly task: 'get' | 'set' | 'watch';
   readonly ms: number;

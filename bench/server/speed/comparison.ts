@@ -29,7 +29,10 @@ export const RATE: Figure = { name: 'thousandsPerSecond', digits: 1, best: Math.
 export const P99: Figure = { name: 'p99Ms', digits: 2, best: Math.min };
 export const CPU: Figure = { name: 'cpuMicros', digits: 2, best: Math.min };
 
-/** V8 compiles Skein's code during the first runs of a load. The peers get as many, because some loads make the data grow. */
+/**
+ * V8 compiles Skein's code during the first runs of a load. The peers get as many, because some loads make the data
+ * grow.
+ */
 const WARM_RUNS = 3;
 
 export class Comparison {

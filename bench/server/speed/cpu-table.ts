@@ -1,4 +1,7 @@
-/** The server's CPU time per command. Servers and load share one core: the server is then saturated, so its CPU time is work and not waking up. */
+/**
+ * The server's CPU time per command. Servers and load share one core: the server is then saturated, so its CPU time is
+ * work and not waking up.
+ */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import type { ServerProcess } from '../../../test/support/server-process.ts';

@@ -1,4 +1,7 @@
-/** Requests per second and p99 with default settings and nothing pinned. The one thread of redis-benchmark limits the faster servers. */
+/**
+ * Requests per second and p99 with default settings and nothing pinned. The one thread of redis-benchmark limits the
+ * faster servers.
+ */
 import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import { USUAL_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
 import { createKeys } from '../../../src/tools/tune/workload-data.ts';

@@ -10,7 +10,10 @@ import { isStringOrAbsent } from '../strings/string-value.ts';
 
 const BAD_BIT = 'ERR The bit argument must be 1 or 0.';
 
-/** Returns the number of bits in the unit that argument `index` names: 8 for BYTE, 1 for BIT. Returns 0 after an error reply. */
+/**
+ * Returns the number of bits in the unit that argument `index` names: 8 for BYTE, 1 for BIT. Returns 0 after an error
+ * reply.
+ */
 function unitArgument(args: Args, index: number, reply: ReplyWriter): number {
   if (args.equalsIgnoreCase(index, 'bit')) return 1;
   if (args.equalsIgnoreCase(index, 'byte')) return 8;

@@ -154,8 +154,9 @@ function runWrite(ks: Keyspace, operation: FieldOperation, reply: ReplyWriter): 
 }
 
 /**
- * Returns true if SET must store the maximum. Redis computes the distance from a value to the maximum in int64, which overflows for values near
- * -2^63: SET with OVERFLOW SAT then stores the maximum in a signed field. Skein does the same, so that the same commands give the same data.
+ * Returns true if SET must store the maximum. Redis computes the distance from a value to the maximum in int64, which
+ * overflows for values near -2^63: SET with OVERFLOW SAT then stores the maximum in a signed field. Skein does the
+ * same, so that the same commands give the same data.
  */
 function saturatesUpwards({ signed, bits, overflow }: FieldOperation, value: bigint): boolean {
   if (!signed || bits === 64 || overflow !== OVERFLOW.saturate) return false;

@@ -44,8 +44,8 @@ function refuse(reply: ReplyWriter, text: string): number {
 }
 
 /**
- * Works like typedWrite. But when a blocked client is served, keys of other types and keys in shards that are not held count as absent: the client is
- * served with another key, or stays blocked.
+ * Works like typedWrite. But when a blocked client is served, keys of other types and keys in shards that are not held
+ * count as absent: the client is served with another key, or stays blocked.
  */
 export function findForBlockedClient(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   if (!ctx.servesWaiter) return typedWrite(ctx, arg, type, reply);
@@ -60,8 +60,8 @@ export function mayWait(ctx: CommandContext): boolean {
 }
 
 /**
- * Blocks the client until one of the key arguments first … first + keys - 1 is ready. `kind` is a WAITER_KIND. With `runsAgain`, a timeout runs the
- * command again with `args` instead of replying with null.
+ * Blocks the client until one of the key arguments first … first + keys - 1 is ready. `kind` is a WAITER_KIND. With
+ * `runsAgain`, a timeout runs the command again with `args` instead of replying with null.
  */
 export function waitForKeys(
   ctx: CommandContext,

@@ -76,7 +76,10 @@ export function setUserError({ rule, message }: RuleError): string {
   return rule === null ? `ERR ${message}` : `ERR Error in ACL SETUSER modifier '${rule}': ${message}`;
 }
 
-/** Replies OK once no client receives messages that its user may not have. `name` is null if the rights of several users have changed. */
+/**
+ * Replies OK once no client receives messages that its user may not have. `name` is null if the rights of several users
+ * have changed.
+ */
 function applyToSubscribers(session: Session, reply: ReplyWriter, name: string | null): void {
   const { clients, control, pushes, users } = session.server;
   if (pushes.channelCount() + pushes.patternCount() + pushes.shardChannelCount() === 0) return reply.ok();

@@ -1,6 +1,6 @@
 /**
- * The filters of CLIENT LIST and CLIENT KILL: those of Redis, and those of Valkey 9. A connection must meet all of them. An option that is
- * given twice counts once, with its last value.
+ * The filters of CLIENT LIST and CLIENT KILL: those of Redis, and those of Valkey 9. A connection must meet all of
+ * them. An option that is given twice counts once, with its last value.
  */
 
 import { ERR } from '../../engine/api/errors.ts';
@@ -39,7 +39,10 @@ function textTest(textOf: (info: ClientInfo) => string): TestReader {
   };
 }
 
-/** Returns the reader of a filter that requires a min number of seconds to have passed since a time in the client record. */
+/**
+ * Returns the reader of a filter that requires a min number of seconds to have passed since a time in the client
+ * record.
+ */
 function ageTest(name: string, timeOf: (info: ClientInfo) => number): TestReader {
   return (session, args, i, reply) => {
     const seconds = positive(args, i, name, reply);

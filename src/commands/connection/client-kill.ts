@@ -6,7 +6,10 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ClientFilter } from './client-filter.ts';
 
-/** Closes the connections of users that ACL DELUSER or LOAD has deleted. The caller's own connection closes after its reply. */
+/**
+ * Closes the connections of users that ACL DELUSER or LOAD has deleted. The caller's own connection closes after its
+ * reply.
+ */
 export function killUsers(session: Session, numbers: ReadonlySet<number>): void {
   killAll(session, (info) => numbers.has(info.userNumber));
 }

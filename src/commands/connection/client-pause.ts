@@ -1,4 +1,7 @@
-/** CLIENT PAUSE and UNPAUSE. The acceptor replies when the change is in force on all threads (src/server/main/pause-switch.ts). */
+/**
+ * CLIENT PAUSE and UNPAUSE. The acceptor replies when the change is in force on all threads
+ * (src/server/main/pause-switch.ts).
+ */
 
 import { wrongFormError } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';

@@ -4,11 +4,17 @@ import type { Args } from '../../resp/args.ts';
 
 export const BAD_CLIENT_NAME = 'ERR Client names cannot contain spaces, newlines or special characters.';
 
-/** This limit applies to a client's name, and to the name and version of its library. Each connection keeps them on the heap. */
+/**
+ * This limit applies to a client's name, and to the name and version of its library. Each connection keeps them on the
+ * heap.
+ */
 export const MAX_CLIENT_TEXT_BYTES = 1024;
 export const CLIENT_TEXT_TOO_LONG = `ERR Client names and library attributes cannot be longer than ${MAX_CLIENT_TEXT_BYTES} bytes.`;
 
-/** Returns true if all characters are from '!' to '~'. Others could break the lines of CLIENT LIST, which are split at blanks. */
+/**
+ * Returns true if all characters are from '!' to '~'. Others could break the lines of CLIENT LIST, which are split at
+ * blanks.
+ */
 export function isPrintable(args: Args, index: number): boolean {
   for (let i = args.starts[index]; i < args.ends[index]; i++) {
     if (args.buf[i] < 0x21 || args.buf[i] > 0x7e) return false;

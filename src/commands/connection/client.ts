@@ -146,8 +146,9 @@ export function clientCapa(session: Session, args: Args, reply: ReplyWriter): vo
 const ENDPOINT_TYPES = ['internal-ip', 'internal-fqdn', 'external-ip', 'external-fqdn', 'none'];
 
 /**
- * Runs CLIENT MAINT_NOTIFICATIONS. Clients ask managed services for notifications about maintenance that moves them to another address. A server that
- * never moves has none to send, and says so by OK: clients that insist on an answer would not connect otherwise.
+ * Runs CLIENT MAINT_NOTIFICATIONS. Clients ask managed services for notifications about maintenance that moves them to
+ * another address. A server that never moves has none to send, and says so by OK: clients that insist on an answer
+ * would not connect otherwise.
  */
 export function clientMaintNotifications(_session: Session, args: Args, reply: ReplyWriter): void {
   const hasType = args.count === 5 && args.equalsIgnoreCase(3, 'moving-endpoint-type');

@@ -34,8 +34,8 @@ function pingSubscriber(args: Args, reply: ReplyWriter): void {
 }
 
 /**
- * Returns the error for PING if the server is stuck, or null. Only a client's own PING asks about health: not one in a script, a transaction or the
- * stream of a master.
+ * Returns the error for PING if the server is stuck, or null. Only a client's own PING asks about health: not one in a
+ * script, a transaction or the stream of a master.
  */
 function healthError({ server, isExecuting, user }: Session): string | null {
   return isExecuting || user === server.users.server ? null : server.control.stuckError();
@@ -54,7 +54,9 @@ export function echo(_session: Session, args: Args, reply: ReplyWriter): void {
   reply.bulk(args.buf, args.starts[1], args.ends[1]);
 }
 
-/** Authenticates with the user name and password at these argument indexes. A `nameIndex` of 0 means the default user. */
+/**
+ * Authenticates with the user name and password at these argument indexes. A `nameIndex` of 0 means the default user.
+ */
 function authenticateBy(session: Session, args: Args, nameIndex: number, passwordIndex: number): boolean {
   const name = nameIndex === 0 ? DEFAULT_USER : args.text(nameIndex);
   return authenticate(session, name, args.bytes(passwordIndex), args.text(0));

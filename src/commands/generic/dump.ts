@@ -135,7 +135,8 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   setUsage(ks, h, options.idleSeconds, options.frequency);
   ctx.signalModified(1, GENERIC_EVENT.restore);
   signalOverwrite(ctx, 1, oldType, value.type);
-  // A payload with a wrong checksum (DEBUG allows it) could not be loaded again, and Redis 7.0 could not load one of a newer version.
+  // A payload with a wrong checksum (DEBUG allows it) could not be loaded again, and Redis 7.0 could not load one of a
+  // newer version.
   if (isWhole && payloadVersion(args.buf, end) <= RDB_VERSION) journalRestored(ctx, args, expiry);
   else ctx.effectValue(1);
   reply.ok();

@@ -58,8 +58,8 @@ function parseExpiry(args: Args, name: string, baseMs: number, unitMs: number, r
 }
 
 /**
- * Parses an expiry time that is not a safe integer. Skein stores them in 53 bits: one after the year 287396 becomes the last one that can be stored.
- * One that does not fit into 64 bits is an error, as in Redis.
+ * Parses an expiry time that is not a safe integer. Skein stores them in 53 bits: one after the year 287396 becomes the
+ * last one that can be stored. One that does not fit into 64 bits is an error, as in Redis.
  */
 function parseBigExpiry(args: Args, name: string, baseMs: number, unitMs: number, reply: ReplyWriter): number {
   const given = parseInt64(args.buf, args.starts[2], args.ends[2]);
@@ -110,7 +110,10 @@ export function setExpiry(ctx: CommandContext, args: Args, h: number, expiry: nu
   effect.argNumber(expiry);
 }
 
-/** Runs TTL and its variants. Replies with the time from `baseMs` to the expiry time, -1 if there is none, or -2 if there is no key. */
+/**
+ * Runs TTL and its variants. Replies with the time from `baseMs` to the expiry time, -1 if there is none, or -2 if
+ * there is no key.
+ */
 export function ttl(ctx: CommandContext, baseMs: number, inSeconds: boolean, reply: ReplyWriter): void {
   const h = ctx.findPeek(1);
   const expiry = h === 0 ? -2 : ctx.ks.expiryOf(h);

@@ -1,6 +1,6 @@
 /**
- * SCAN, KEYS, DBSIZE and RANDOMKEY on the snapshot of a connection. Its tables never change, so a cursor is shard * 2^32 + bucket, and SCAN
- * returns each key exactly once.
+ * SCAN, KEYS, DBSIZE and RANDOMKEY on the snapshot of a connection. Its tables never change, so a cursor is shard *
+ * 2^32 + bucket, and SCAN returns each key exactly once.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { reportedSpaces } from '../../engine/api/reported-shards.ts';

@@ -1,8 +1,8 @@
 /**
  * RENAME, RENAMENX, COPY and MOVE.
  *
- * Within one shard the record is the command itself. Across shards the record is `DEL source` in the source's shard, and the resulting
- * value in the destination's shard (rule "closed records").
+ * Within one shard the record is the command itself. Across shards the record is `DEL source` in the source's shard,
+ * and the resulting value in the destination's shard (rule "closed records").
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -30,8 +30,8 @@ function sameBytes(args: Args, a: number, b: number): boolean {
 }
 
 /**
- * Reserves memory in `to` and in its journal for a copy of entry `h` of `from` at key argument 2. Returns false after an error reply. The reader of a
- * structure also reserves what it allocates.
+ * Reserves memory in `to` and in its journal for a copy of entry `h` of `from` at key argument 2. Returns false after
+ * an error reply. The reader of a structure also reserves what it allocates.
  */
 function reserveCopy(
   ctx: CommandContext,
@@ -52,8 +52,8 @@ function reserveCopy(
 }
 
 /**
- * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The entry `old` there (0 if absent) is removed: as in Redis, the key is a new one.
- * Returns false after an error reply; nothing has changed then.
+ * Copies entry `h` of `from` to key argument 2 in database `dbTo`. The entry `old` there (0 if absent) is removed: as
+ * in Redis, the key is a new one. Returns false after an error reply; nothing has changed then.
  */
 function writeCopy(
   ctx: CommandContext,
@@ -94,7 +94,10 @@ function writeCopy(
   return true;
 }
 
-/** Throws if entry `h` of `from`, at key argument 1, can never fit the memory rule of key argument `arg` in database `dbTo`. */
+/**
+ * Throws if entry `h` of `from`, at key argument 1, can never fit the memory rule of key argument `arg` in database
+ * `dbTo`.
+ */
 function checkRule(ctx: CommandContext, from: Keyspace, h: number, arg: number, dbTo: number): void {
   const { memoryRules: rules, args } = ctx;
   if (rules === null) return;
@@ -132,7 +135,10 @@ export function rename(ctx: CommandContext, args: Args, onlyNew: boolean, reply:
   else reply.ok();
 }
 
-/** Returns the database of COPY's option DB, or -1 without it. The last of several counts, as in `copy`, which reports the errors. */
+/**
+ * Returns the database of COPY's option DB, or -1 without it. The last of several counts, as in `copy`, which reports
+ * the errors.
+ */
 export function copyDatabase(args: Args): number {
   for (let i = args.count - 2; i >= 3; i--) {
     if (args.equalsIgnoreCase(i, 'db')) return parseInteger(args.buf, args.starts[i + 1], args.ends[i + 1]);

@@ -1,8 +1,8 @@
 /**
  * SCAN, KEYS and RANDOMKEY.
  *
- * A cursor of SCAN is shard * 2^32 + the cursor of the shard's table (see HashTable.scan). An iteration covers shard after shard; a
- * key that exists from its first to its last call is returned at least once.
+ * A cursor of SCAN is shard * 2^32 + the cursor of the shard's table (see HashTable.scan). An iteration covers shard
+ * after shard; a key that exists from its first to its last call is returned at least once.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -24,7 +24,9 @@ const SMALL_DATABASE_KEYS = 1024;
 const request = new ScanRequest(1);
 const readRequest = (args: Args): string | null => request.parseCursor(args) ?? request.parseOptions(args);
 
-/** Returns the shards that a SCAN call latches: that of its cursor, or all if the database has at most about COUNT keys. */
+/**
+ * Returns the shards that a SCAN call latches: that of its cursor, or all if the database has at most about COUNT keys.
+ */
 export function scanShard(args: Args, spaces: readonly Keyspace[], db: number): number {
   if (readRequest(args) !== null) return 0;
   const shard = Math.floor(request.cursor / SHARD_STEP);
@@ -40,7 +42,9 @@ const collect = (entry: number): void => {
   bucket.push(entry);
 };
 
-/** Returns true if the pattern in argument `arg` has a hash tag without wildcards. Only the workers' nodes need to know. */
+/**
+ * Returns true if the pattern in argument `arg` has a hash tag without wildcards. Only the workers' nodes need to know.
+ */
 export function hasHashTag(ctx: CommandContext, args: Args, arg: number): boolean {
   return arg !== 0 && ctx.isAtNode && /^[^{]*\{[^}*?[]+\}/.test(args.textPrefix(arg));
 }
@@ -140,7 +144,9 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
   anyLiveKey(ctx, reply);
 }
 
-/** Replies with a random key that has not expired. RANDOMKEY falls back on this while expired keys cannot be removed. */
+/**
+ * Replies with a random key that has not expired. RANDOMKEY falls back on this while expired keys cannot be removed.
+ */
 function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let seen = 0;
   let chosen = 0;

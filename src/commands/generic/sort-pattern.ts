@@ -1,6 +1,6 @@
 /**
- * Patterns of BY and GET: the first star is replaced by the element, which gives the name of a string or, with "->field" after the
- * star, of a hash. The keys can be in any shard, so SORT holds all of them.
+ * Patterns of BY and GET: the first star is replaced by the element, which gives the name of a string or, with
+ * "->field" after the star, of a hash. The keys can be in any shard, so SORT holds all of them.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';

@@ -72,8 +72,8 @@ export class SortRequest {
 }
 
 /**
- * Returns the name of the first option that reads keys which only the elements name (GET, or BY with a star), or null. It passes over those whose
- * pattern `isAllowed`.
+ * Returns the name of the first option that reads keys which only the elements name (GET, or BY with a star), or null.
+ * It passes over those whose pattern `isAllowed`.
  */
 function unnamedKeysOption(args: Args, isAllowed?: (pattern: string) => boolean): string | null {
   for (let i = FIRST_OPTION; i + 1 < args.count; i += 1 + valuesOf(args, i)) {
@@ -114,7 +114,9 @@ function valuesOf(args: Args, i: number): number {
   return args.equalsIgnoreCase(i, 'by') || args.equalsIgnoreCase(i, 'get') || args.equalsIgnoreCase(i, 'store') ? 1 : 0;
 }
 
-/** Writes the key arguments of SORT to `out`: the source, and the destination of the last STORE. Returns their number. */
+/**
+ * Writes the key arguments of SORT to `out`: the source, and the destination of the last STORE. Returns their number.
+ */
 export function sortKeys(args: Args, out: Int32Array): number {
   out[0] = 1;
   let keys = 1;

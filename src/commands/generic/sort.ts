@@ -100,8 +100,8 @@ function limit(count: number): void {
 }
 
 /**
- * Returns the limit for the copied weights. Elements may repeat, and each gets a copy of its weight. Without repetitions the copies are no larger
- * than the data.
+ * Returns the limit for the copied weights. Elements may repeat, and each gets a copy of its weight. Without
+ * repetitions the copies are no larger than the data.
  */
 function maxWeightBytes(ctx: CommandContext): number {
   if (ctx.isRecord) return Number.POSITIVE_INFINITY;

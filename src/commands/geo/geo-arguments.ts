@@ -59,7 +59,8 @@ export function radiusArgument(args: Args, index: number, shape: GeoShape, reply
 const MAX_VERTICES = 2 ** 31 - 1;
 
 /**
- * Reads the number of vertices and their coordinates from argument `index` on. Returns the number of arguments it took, or 0 after an error reply.
+ * Reads the number of vertices and their coordinates from argument `index` on. Returns the number of arguments it took,
+ * or 0 after an error reply.
  */
 export function polygonArgument(args: Args, index: number, shape: GeoShape, reply: ReplyWriter): number {
   const count = rangeArgument(args, index, -MAX_VERTICES, MAX_VERTICES, reply, 'ERR invalid number of vertices');

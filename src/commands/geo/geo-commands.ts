@@ -69,7 +69,10 @@ function storedKey(keyword: string, begin: number): KeySpec {
   return { ...oneKey(begin, 'OW', 'update'), keyword };
 }
 
-/** Describes one of the older GEORADIUS commands. `centre` is between key and radius. With `stores` it takes STORE and STOREDIST. */
+/**
+ * Describes one of the older GEORADIUS commands. `centre` is between key and radius. With `stores` it takes STORE and
+ * STOREDIST.
+ */
 function radiusSearch(
   name: string,
   centre: readonly CommandDocArgument[],

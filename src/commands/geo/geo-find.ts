@@ -26,13 +26,19 @@ export interface SearchForm {
   readonly options: number;
   /** The centre is given by longitude and latitude after the key, by a member after it, or by options. */
   readonly centre: 'point' | 'member' | 'options';
-  /** What the command stores: nothing, the result at key argument 1, or the result at the key of an option STORE or STOREDIST. */
+  /**
+   * What the command stores: nothing, the result at key argument 1, or the result at the key of an option STORE or
+   * STOREDIST.
+   */
   readonly stores: 'never' | 'always' | 'by option';
 }
 
 const NO_MEMBER = 'ERR could not decode requested zset member';
 
-/** The request, and the members that it finds: `collector` has them with their distances in meters, `scores` has their own scores. */
+/**
+ * The request, and the members that it finds: `collector` has them with their distances in meters, `scores` has their
+ * own scores.
+ */
 class GeoFinder {
   readonly shape = new GeoShape();
   readonly collector = new ScoreCollector();
@@ -230,7 +236,9 @@ class GeoFinder {
     }
   }
 
-  /** Returns the found members, sorted by the scores that they get at the destination: distances, or their own scores. */
+  /**
+   * Returns the found members, sorted by the scores that they get at the destination: distances, or their own scores.
+   */
   storedResult(): ScoreCollector {
     const found = this.collector;
     const { order, bytes, starts, lengths, scores: distances } = found;
@@ -263,8 +271,8 @@ export function search(ctx: CommandContext, args: Args, form: SearchForm, reply:
 }
 
 /**
- * Finds the keys of GEORADIUS and GEORADIUSBYMEMBER: the searched one, and the one after the last STORE or STOREDIST. A key may itself be
- * called `store`.
+ * Finds the keys of GEORADIUS and GEORADIUSBYMEMBER: the searched one, and the one after the last STORE or STOREDIST. A
+ * key may itself be called `store`.
  */
 export function storingKeys(options: number): (args: Args, out: Int32Array) => number {
   return (args, out) => {

@@ -36,7 +36,10 @@ export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   addScored(ctx, args, first + 2, 3, members, flags, reply);
 }
 
-/** Decodes the position of member argument `arg` in the sorted set of the last look-up. Returns false if there is no such member. */
+/**
+ * Decodes the position of member argument `arg` in the sorted set of the last look-up. Returns false if there is no
+ * such member.
+ */
 export function memberPoint(ctx: CommandContext, args: Args, arg: number, into: GeoPoint): boolean {
   const { ks, entry } = ctx;
   if (entry === 0) return false;

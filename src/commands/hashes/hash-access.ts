@@ -20,12 +20,15 @@ const FIELD_TOO_LONG = `ERR field is too long: ${MAX_FIELD_BYTES} bytes at most`
 /** The memory that is reserved for every write command suffices for this much growth. */
 const FREE_PAIRS = 64;
 const FREE_BYTES = 64 * 1024;
-/** One command removes at most this many expired fields, so that it stays short. It does not see the others, which maintenance removes. */
+/**
+ * One command removes at most this many expired fields, so that it stays short. It does not see the others, which
+ * maintenance removes.
+ */
 const MAX_EXPIRED_FIELDS = 1024;
 
 /**
- * Looks up key argument 1 for reading, removes its expired fields and opens its hash; `ctx.entry` is 0 if it is absent. Returns false after a
- * WRONGTYPE reply.
+ * Looks up key argument 1 for reading, removes its expired fields and opens its hash; `ctx.entry` is 0 if it is absent.
+ * Returns false after a WRONGTYPE reply.
  */
 export function readHash(ctx: CommandContext, reply: ReplyWriter): boolean {
   if (!typedRead(ctx, 1, HASH, reply)) return false;
@@ -66,7 +69,10 @@ export function createHash(ctx: CommandContext, args: Args): void {
   ctx.entry = ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], HASH, root, encoding, NO_EXPIRY, 0);
 }
 
-/** Stores the new root of the open hash of `ctx.entry`, or removes the key if the hash is empty. Call it after a change that is already signalled. */
+/**
+ * Stores the new root of the open hash of `ctx.entry`, or removes the key if the hash is empty. Call it after a change
+ * that is already signalled.
+ */
 export function storeHash(ctx: CommandContext): void {
   const { ks, entry, db } = ctx;
   const { hashes } = ks.values;
@@ -87,8 +93,8 @@ export function replyValueAt(ctx: CommandContext, hashes: Hashes, position: numb
 }
 
 /**
- * Reserves memory for `pairs` fields and values in the arguments from `first` on; the hash is open if `ctx.entry` is not 0. Returns false after an
- * error reply: out of memory, or a field is too long. Fields are every `step` arguments.
+ * Reserves memory for `pairs` fields and values in the arguments from `first` on; the hash is open if `ctx.entry` is
+ * not 0. Returns false after an error reply: out of memory, or a field is too long. Fields are every `step` arguments.
  */
 export function reserveForPairs(
   ctx: CommandContext,

@@ -79,7 +79,10 @@ export function hincrby(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   else reply.bigInteger(BigInt(digits.toString('latin1', 0, length)));
 }
 
-/** Adds `by` to the loaded value in int64 and writes the sum to `digits`. Returns its length, or -1 after an error reply. */
+/**
+ * Adds `by` to the loaded value in int64 and writes the sum to `digits`. Returns its length, or -1 after an error
+ * reply.
+ */
 function addBig(hashes: Hashes, isPresent: boolean, by: bigint, reply: ReplyWriter): number {
   const value = isPresent ? parseInt64(hashes.vBuf, hashes.vStart, hashes.vEnd) : 0n;
   if (value === null) {

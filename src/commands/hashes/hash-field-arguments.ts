@@ -1,4 +1,7 @@
-/** `FIELDS numfields field …` and the expiry times of fields, with Redis's checks. Each function sends its own error reply. */
+/**
+ * `FIELDS numfields field …` and the expiry times of fields, with Redis's checks. Each function sends its own error
+ * reply.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
@@ -12,8 +15,8 @@ const MISCOUNTED = 'ERR The `numfields` parameter must match the number of argum
 export const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 
 /**
- * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments follow. Returns the count, or 0
- * after an error reply. The first group is at `at` + 2.
+ * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments
+ * follow. Returns the count, or 0 after an error reply. The first group is at `at` + 2.
  */
 export function fieldCount(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
   if (at >= args.count || !args.equalsIgnoreCase(at, 'fields')) {
@@ -42,8 +45,8 @@ export class FieldBlock {
   count = 0;
 
   /**
-   * Reads the block at argument `at`. `step` is the number of arguments in a group, and `notPositive` is the error for a bad number. Returns the
-   * index of the block's last argument, or 0 after an error reply.
+   * Reads the block at argument `at`. `step` is the number of arguments in a group, and `notPositive` is the error for
+   * a bad number. Returns the index of the block's last argument, or 0 after an error reply.
    */
   read(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
     if (this.at !== 0) return refuse(reply, 'ERR FIELDS keyword specified multiple times');

@@ -1,8 +1,9 @@
 /**
- * Expiry times of single fields: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HPERSIST, HTTL, HPTTL, HEXPIRETIME and HPEXPIRETIME.
+ * Expiry times of single fields: HEXPIRE, HPEXPIRE, HEXPIREAT, HPEXPIREAT, HPERSIST, HTTL, HPTTL, HEXPIRETIME and
+ * HPEXPIRETIME.
  *
- * They reply with a number for each field: -2 no such field, -1 no expiry time, 0 condition not met, 1 done, 2 deleted because the expiry time has
- * passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
+ * They reply with a number for each field: -2 no such field, -1 no expiry time, 0 condition not met, 1 done, 2 deleted
+ * because the expiry time has passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -52,7 +53,10 @@ export class FieldOutcomes {
     return many;
   }
 
-  /** Journals `NAME key [expiry-time] [FIELDS n] field …` for the fields with this outcome. The fields are every `step` arguments. */
+  /**
+   * Journals `NAME key [expiry-time] [FIELDS n] field …` for the fields with this outcome. The fields are every `step`
+   * arguments.
+   */
   journal(
     ctx: CommandContext,
     args: Args,
@@ -90,7 +94,10 @@ function conditionAt(args: Args, at: number): number {
   return args.equalsIgnoreCase(at, 'lt') ? LT : 0;
 }
 
-/** Reads a condition, which may be before or behind the fields. Returns it, 0 if there is none, or -1 after an error reply. */
+/**
+ * Reads a condition, which may be before or behind the fields. Returns it, 0 if there is none, or -1 after an error
+ * reply.
+ */
 function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): number {
   let condition = 0;
   for (let i = 3; i < args.count; i++) {
@@ -109,7 +116,10 @@ function readCondition(args: Args, block: FieldBlock, reply: ReplyWriter): numbe
   return block.isComplete(reply) ? condition : -1;
 }
 
-/** Returns true if a field with the expiry time `present` meets the condition. A field without one counts as expiring infinitely late. */
+/**
+ * Returns true if a field with the expiry time `present` meets the condition. A field without one counts as expiring
+ * infinitely late.
+ */
 function isAllowed(condition: number, expiry: number, present: number): boolean {
   switch (condition) {
     case NX:
@@ -159,8 +169,8 @@ export function expireFields(
 }
 
 /**
- * Reserves memory for `count` expiry times in the open hash, whose encoding may have to change. Returns false after an error reply. The fields are
- * every `step` arguments from `first` on.
+ * Reserves memory for `count` expiry times in the open hash, whose encoding may have to change. Returns false after an
+ * error reply. The fields are every `step` arguments from `first` on.
  */
 export function reserveForExpiries(
   ctx: CommandContext,
@@ -173,7 +183,8 @@ export function reserveForExpiries(
   const { hashes } = ctx.ks.values;
   // A field that gets an expiry time moves to a longer block.
   if (ctx.reserve(hashes.growthBytes(count, hashes.embeddedBytes(count)))) return true;
-  // That bound is some KiB for each field, too high for many short ones, so measure them. A new value is stored first, and then moved.
+  // That bound is some KiB for each field, too high for many short ones, so measure them. A new value is stored first,
+  // and then moved.
   let bytes = step * (args.ends[args.count - 1] - args.starts[first]);
   for (let arg = first; arg < first + count * step; arg += step)
     bytes += hashes.entryBytes(args.buf, args.starts[arg], args.ends[arg]);
@@ -196,7 +207,10 @@ function expireField(
   return giveExpiry(ctx, hashes, args, arg, position, expiry);
 }
 
-/** Sets the expiry time of the field in argument `arg`, which is at `position`; deletes the field if the expiry time has passed. */
+/**
+ * Sets the expiry time of the field in argument `arg`, which is at `position`; deletes the field if the expiry time has
+ * passed.
+ */
 export function giveExpiry(
   ctx: CommandContext,
   hashes: Hashes,

@@ -236,7 +236,10 @@ function conditionHolds(ctx: CommandContext, hashes: Hashes, args: Args, first: 
   return true;
 }
 
-/** Deletes the fields instead of setting them, because the expiry time has passed. The events are those of setting and then deleting them. */
+/**
+ * Deletes the fields instead of setting them, because the expiry time has passed. The events are those of setting and
+ * then deleting them.
+ */
 function deletePairs(ctx: CommandContext, hashes: Hashes, args: Args, first: number, pairs: number): void {
   for (let i = 0; i < pairs; i++) {
     const arg = first + i * 2;
@@ -276,7 +279,10 @@ function setPairs(
   journalPairs(ctx, args, first, pairs, expiry, keepsExpiries);
 }
 
-/** Journals an HSETEX without conditions and with an absolute time. HPERSIST removes the old expiry times of fields that had expired. */
+/**
+ * Journals an HSETEX without conditions and with an absolute time. HPERSIST removes the old expiry times of fields that
+ * had expired.
+ */
 function journalPairs(
   ctx: CommandContext,
   args: Args,

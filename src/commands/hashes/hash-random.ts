@@ -1,4 +1,6 @@
-/** HRANDFIELD. Few distinct fields are drawn one by one until they differ; many are drawn from a list of all positions. */
+/**
+ * HRANDFIELD. Few distinct fields are drawn one by one until they differ; many are drawn from a list of all positions.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';

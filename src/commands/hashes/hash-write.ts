@@ -24,7 +24,10 @@ export function hmset(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if (setPairs(ctx, args, 2, (args.count - 2) >> 1, reply) >= 0) reply.ok();
 }
 
-/** Sets the fields from argument `first` on, each followed by its value. Returns the number of new fields, or -1 after an error reply. */
+/**
+ * Sets the fields from argument `first` on, each followed by its value. Returns the number of new fields, or -1 after
+ * an error reply.
+ */
 function setPairs(ctx: CommandContext, args: Args, first: number, pairs: number, reply: ReplyWriter): number {
   if (!writeHash(ctx, reply) || !reserveForPairs(ctx, args, first, 2, pairs, reply)) return -1;
   const { hashes } = ctx.ks.values;
@@ -51,7 +54,10 @@ export function openNew(ctx: CommandContext, hashes: Hashes, args: Args, first: 
   hashes.create(pairs, longest, bytes, ctx.expiryMs);
 }
 
-/** Sets the field in argument `field` to argument `value`. Returns true if the field is new. With `keeps` it keeps its expiry time. */
+/**
+ * Sets the field in argument `field` to argument `value`. Returns true if the field is new. With `keeps` it keeps its
+ * expiry time.
+ */
 export function setPair(
   ctx: CommandContext,
   hashes: Hashes,
@@ -95,7 +101,10 @@ function journalSet(ctx: CommandContext, args: Args, field: number, value: numbe
   effect.arg(args.buf, args.starts[value], args.ends[value]);
 }
 
-/** Runs HDEL. It also removes expired fields, without counting them, so that a replay, in which nothing expires, removes the same keys. */
+/**
+ * Runs HDEL. It also removes expired fields, without counting them, so that a replay, in which nothing expires, removes
+ * the same keys.
+ */
 export function hdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!writeHash(ctx, reply)) return;
   if (ctx.entry === 0) return reply.integer(0);

@@ -1,4 +1,7 @@
-/** PFADD, PFCOUNT and PFMERGE. PFADD changes dense values in place; everything else is computed in private memory and then stored. */
+/**
+ * PFADD, PFCOUNT and PFMERGE. PFADD changes dense values in place; everything else is computed in private memory and
+ * then stored.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -38,7 +41,10 @@ const scratch = new HyperLogLogScratch();
 const histogram = new HeightHistogram();
 const heights = new Uint8Array(REGISTERS);
 
-/** Loads the value of entry `h` with `ks.value`. Returns true if it has the header of a HyperLogLog, or false after an error reply. */
+/**
+ * Loads the value of entry `h` with `ks.value`. Returns true if it has the header of a HyperLogLog, or false after an
+ * error reply.
+ */
 export function openHyperLogLog(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
   if (ks.typeOf(h) !== TYPE_STRING) {
     reply.error(ERR.WRONGTYPE);
@@ -148,8 +154,8 @@ function replyCardinality(cardinality: number, reply: ReplyWriter): void {
 }
 
 /**
- * Caches the cardinality in the value and journals the PFCOUNT, so that a replay gives the same bytes. Does nothing if that needs an
- * allocation or the journal is full: a read command must neither allocate nor wait.
+ * Caches the cardinality in the value and journals the PFCOUNT, so that a replay gives the same bytes. Does nothing if
+ * that needs an allocation or the journal is full: a read command must neither allocate nor wait.
  */
 function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): void {
   const { ks } = ctx;

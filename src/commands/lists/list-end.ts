@@ -23,8 +23,8 @@ export function pushEvent(atTail: boolean): KeyEvent {
 }
 
 /**
- * Finishes a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the key if the list is empty, and
- * signals `event`.
+ * Finishes a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the
+ * key if the list is empty, and signals `event`.
  */
 export function settleRemoval(ctx: CommandContext, arg: number, h: number, event: KeyEvent, changes: number): void {
   const { ks } = ctx;

@@ -30,7 +30,10 @@ export class MoveManyRequest {
   /** If true, the elements arrive in the opposite order. */
   isReversed = false;
 
-  /** Parses the arguments. `options` is the index of the argument behind the required ones. Returns false after an error reply. */
+  /**
+   * Parses the arguments. `options` is the index of the argument behind the required ones. Returns false after an error
+   * reply.
+   */
   read(args: Args, options: number, reply: ReplyWriter): boolean {
     const fromTail = tailArgument(args, 3);
     const toTail = tailArgument(args, 4);
@@ -64,7 +67,10 @@ function refuse(reply: ReplyWriter): false {
 /** The moved elements, as they stand in the source. */
 const block = new ScoreCollector();
 
-/** Moves elements from key argument 1 to 2, and replies with them. Returns false without a reply if there are too few, and after an error reply. */
+/**
+ * Moves elements from key argument 1 to 2, and replies with them. Returns false without a reply if there are too few,
+ * and after an error reply.
+ */
 export function moveMany(ctx: CommandContext, args: Args, request: MoveManyRequest, reply: ReplyWriter): boolean {
   if (!typedWrite(ctx, 1, TYPE_LIST, reply) || ctx.entry === 0) return false;
   const source = ctx.entry;
@@ -158,7 +164,10 @@ function effectPush(ctx: CommandContext, args: Args, toTail: boolean, isReversed
   visit(isReversed === toTail, (start, end) => effect.arg(block.bytes, start, end));
 }
 
-/** Journals the removal of the old elements of a list that was moved as a whole. They are behind or in front of the new ones. */
+/**
+ * Journals the removal of the old elements of a list that was moved as a whole. They are behind or in front of the new
+ * ones.
+ */
 function effectTrim(ctx: CommandContext, args: Args, toTail: boolean, count: number): true {
   const effect = ctx.effect(1, 4);
   effect.argText('LTRIM');

@@ -17,8 +17,8 @@ const MOVE_CAPACITY_BYTES = 512 * 1024;
 let carried = Buffer.alloc(256);
 
 /**
- * Moves an element from key argument `from` to key argument `to`, and replies with it. Returns false if nothing has moved: either the source is
- * absent and there is no reply yet, or there was an error reply.
+ * Moves an element from key argument `from` to key argument `to`, and replies with it. Returns false if nothing has
+ * moved: either the source is absent and there is no reply yet, or there was an error reply.
  */
 export function moveElement(
   ctx: CommandContext,

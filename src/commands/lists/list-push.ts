@@ -15,8 +15,8 @@ const INDEX_OUT_OF_RANGE = 'ERR index out of range';
 const SMALL_GROWTH_BYTES = 640 * 1024;
 
 /**
- * Adds an element at an end of the list at key argument `arg`, whose entry is `h`, or creates the list if `h` is 0. The caller has reserved memory,
- * and the bytes are not in that list.
+ * Adds an element at an end of the list at key argument `arg`, whose entry is `h`, or creates the list if `h` is 0. The
+ * caller has reserved memory, and the bytes are not in that list.
  */
 export function pushBytes(
   ctx: CommandContext,

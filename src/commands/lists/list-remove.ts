@@ -15,8 +15,8 @@ import { popEvent, settleRemoval, tailArgument } from './list-end.ts';
 import { replyElement } from './list-read.ts';
 
 /**
- * Removes `count` elements from an end of the list of the last look-up, that of key argument `arg`, and replies with them. The list has at
- * least as many.
+ * Removes `count` elements from an end of the list of the last look-up, that of key argument `arg`, and replies with
+ * them. The list has at least as many.
  */
 export function popElements(
   ctx: CommandContext,
@@ -110,7 +110,10 @@ export function popFirst(ctx: CommandContext, args: Args, request: PopManyReques
   return false;
 }
 
-/** Pops from the list of the last look-up, that of key argument `arg`; replies with key and elements, and journals the pop. */
+/**
+ * Pops from the list of the last look-up, that of key argument `arg`; replies with key and elements, and journals the
+ * pop.
+ */
 export function replyPopped(
   ctx: CommandContext,
   args: Args,

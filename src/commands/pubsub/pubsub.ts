@@ -98,14 +98,17 @@ export function publish(session: Session, args: Args, isShard: boolean, reply: R
 }
 
 /**
- * Returns true if this node reports the name. Cluster clients add up the replies of all nodes, so only one worker's node does: the one that
- * would count it as a key.
+ * Returns true if this node reports the name. Cluster clients add up the replies of all nodes, so only one worker's
+ * node does: the one that would count it as a key.
  */
 function isCounted({ share, server }: Session, buf: Buffer, start: number, end: number): boolean {
   return share === null || share.counts[shardOfSlot(slotOf(buf, start, end), server.shards)];
 }
 
-/** Returns the number of names that match the pattern, and writes them to `reply`. A null `pattern` matches all names; a null `reply` only counts. */
+/**
+ * Returns the number of names that match the pattern, and writes them to `reply`. A null `pattern` matches all names; a
+ * null `reply` only counts.
+ */
 function countNames(session: Session, topic: number, pattern: Buffer | null, reply: ReplyWriter | null): number {
   let count = 0;
   session.server.pushes.registry.forEachName(topic, (buf, start, end) => {

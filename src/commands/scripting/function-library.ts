@@ -1,6 +1,6 @@
 /**
- * FUNCTION and its subcommands. Libraries are data: a command that changes them runs under all latches and is recorded in the journals of
- * all shards as one transaction (rule "closed records"). A replay uses the records of shard 0 only.
+ * FUNCTION and its subcommands. Libraries are data: a command that changes them runs under all latches and is recorded
+ * in the journals of all shards as one transaction (rule "closed records"). A replay uses the records of shard 0 only.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -37,8 +37,8 @@ function isRepeated(ctx: CommandContext): boolean {
 }
 
 /**
- * Returns true if another worker's node may have loaded this very code. A cluster client sends a library to each node, and these nodes share
- * their libraries, so the same code is no conflict.
+ * Returns true if another worker's node may have loaded this very code. A cluster client sends a library to each node,
+ * and these nodes share their libraries, so the same code is no conflict.
  */
 function cameByOtherNode(ctx: CommandContext, code: Buffer): boolean {
   if (!ctx.isAtNode) return false;
@@ -77,8 +77,8 @@ export function functionDelete(ctx: CommandContext, args: Args, reply: ReplyWrit
   const { store } = ctx.scripting!;
   store.sync();
   if (!isRepeated(ctx)) {
-    // A cluster client sends this command to each node, and the first has deleted the library for all. Journals that an earlier version began with
-    // CONFIG SET appendonly yes lack the libraries of that moment.
+    // A cluster client sends this command to each node, and the first has deleted the library for all. Journals that an
+    // earlier version began with CONFIG SET appendonly yes lack the libraries of that moment.
     const mayBeMissing = ctx.isAtNode || ctx.replaysRecords;
     if (!store.libraries.has(name)) return mayBeMissing ? reply.ok() : reply.error('ERR Library not found');
     store.deleteLibrary(name);

@@ -68,7 +68,10 @@ export function killRunning(session: Session, kind: number, reply: ReplyWriter):
   reply.ok();
 }
 
-/** Returns the BUSY error if a slow script is running, else null. It serves commands that the gate lets pass, but not with these arguments. */
+/**
+ * Returns the BUSY error if a slow script is running, else null. It serves commands that the gate lets pass, but not
+ * with these arguments.
+ */
 export function busyRefusal({ server }: Session): string | null {
   const { store } = server.scripting;
   const threshold = server.settings.number('busy-reply-threshold');

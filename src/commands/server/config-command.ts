@@ -54,7 +54,8 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
     apply: (names, undo) => {
       undoAll ??= undo;
       if (keeper !== undefined && names.includes('requirepass')) return null;
-      // Conflicts are checked here and not with the effects, because a transaction has the effects only after its reply.
+      // Conflicts are checked here and not with the effects, because a transaction has the effects only after its
+      // reply.
       const conflict = settingsConflict(settings) ?? usageConflict(settings);
       if (conflict !== null) return conflict;
       const historyError = names.includes('history-rule')

@@ -1,5 +1,6 @@
 /**
- * Digests of single keys and of the whole data set: the same 20 bytes as in Redis. Tests use them to compare the data of two servers.
+ * Digests of single keys and of the whole data set: the same 20 bytes as in Redis. Tests use them to compare the data
+ * of two servers.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';

@@ -11,7 +11,10 @@ import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 const EXTRA_BYTES = 1024;
 const MAX_SIZE_BYTES = 1 << 29;
 
-/** Runs DEBUG POPULATE count [prefix] [size]: sets `prefix:n` to `value:n`, filled with zeros to `size`. Existing keys stay unchanged. */
+/**
+ * Runs DEBUG POPULATE count [prefix] [size]: sets `prefix:n` to `value:n`, filled with zeros to `size`. Existing keys
+ * stay unchanged.
+ */
 export function debugPopulate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count < 3 || args.count > 5) return reply.error(wrongFormError(args, 'DEBUG'));
   const count = parseInteger(args.buf, args.starts[2], args.ends[2]);
@@ -34,7 +37,10 @@ function fillerOf(n: number, size: number): Buffer {
   return value;
 }
 
-/** Adds the key unless it exists. Returns false if there is no memory or journal space; keys that were added before stay. */
+/**
+ * Adds the key unless it exists. Returns false if there is no memory or journal space; keys that were added before
+ * stay.
+ */
 function addKey(ctx: CommandContext, shard: number, key: Buffer, value: Buffer): boolean {
   const ks = ctx.spaceOf(shard);
   const { db } = ctx;

@@ -60,8 +60,8 @@ export function debugDenyScripts(session: Session, args: Args, reply: ReplyWrite
 }
 
 /**
- * Runs DEBUG RELOAD and LOADAOF, which load the data set from the journal files and reply afterwards. With `appendonly no`, LOADAOF takes the files
- * of the last BGREWRITEAOF, if there was one.
+ * Runs DEBUG RELOAD and LOADAOF, which load the data set from the journal files and reply afterwards. With
+ * `appendonly no`, LOADAOF takes the files of the last BGREWRITEAOF, if there was one.
  */
 export function debugReload(session: Session, isLoadAof: boolean): void {
   session.server.control.ask(session, { kind: 'reload', loadsAof: isLoadAof });

@@ -1,4 +1,7 @@
-/** DBSIZE, FLUSHDB, FLUSHALL and SWAPDB, under all latches. The journal of each shard has them; its replay runs them for that shard. */
+/**
+ * DBSIZE, FLUSHDB, FLUSHALL and SWAPDB, under all latches. The journal of each shard has them; its replay runs them for
+ * that shard.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -19,7 +22,10 @@ export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
   reply.integer(keys);
 }
 
-/** Returns true if the mode is absent, SYNC or ASYNC. In all cases the keys are gone at once, and a large data set is freed in steps. */
+/**
+ * Returns true if the mode is absent, SYNC or ASYNC. In all cases the keys are gone at once, and a large data set is
+ * freed in steps.
+ */
 function flushModeFits(args: Args): boolean {
   return (
     args.count === 1 || (args.count === 2 && (args.equalsIgnoreCase(1, 'sync') || args.equalsIgnoreCase(1, 'async')))
@@ -32,7 +38,10 @@ function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
   if (db === 0 && ks.shard === 0) ctx.scripting?.store.flushDefinitions();
 }
 
-/** Frees a small data set before the reply, as Redis does, so that INFO shows the effect at once. A batch may still be undone. */
+/**
+ * Frees a small data set before the reply, as Redis does, so that INFO shows the effect at once. A batch may still be
+ * undone.
+ */
 function freeSome(ctx: CommandContext, args: Args): void {
   if (ctx.isBatch || ctx.isRecord || (args.count === 2 && args.equalsIgnoreCase(1, 'async'))) return;
   let steps = FREE_STEPS;

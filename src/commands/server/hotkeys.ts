@@ -139,7 +139,9 @@ export function hotkeysGet({ server }: Session, _args: Args, reply: ReplyWriter)
   }
 }
 
-/** Returns the totals of time and traffic. Those of parts of the commands are shown only where SLOTS has chosen some. */
+/**
+ * Returns the totals of time and traffic. Those of parts of the commands are shown only where SLOTS has chosen some.
+ */
 function totalsOf(report: HotKeysReport): [string, number][] {
   const hasSlots = report.slots !== null;
   const hasSamples = hasSlots && report.ratio > 1;

@@ -1,4 +1,7 @@
-/** How the use of keys is recorded. The settings maxmemory-policy and memory-rule decide it together, because a key has only one record. */
+/**
+ * How the use of keys is recorded. The settings maxmemory-policy and memory-rule decide it together, because a key has
+ * only one record.
+ */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { GENERAL_POLICY, MemoryRules } from '../../engine/api/rules/memory-rules.ts';
 import { CHOICE, evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';

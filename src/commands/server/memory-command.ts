@@ -9,7 +9,10 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 /** Default of SAMPLES, as in Redis. */
 const DEFAULT_SAMPLES = 5;
 
-/** Runs MEMORY USAGE: the bytes of all blocks of a key and its value. The sizes of elements are estimated from SAMPLES of them (0 means all). */
+/**
+ * Runs MEMORY USAGE: the bytes of all blocks of a key and its value. The sizes of elements are estimated from SAMPLES
+ * of them (0 means all).
+ */
 export function memoryUsage(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let samples = DEFAULT_SAMPLES;
   for (let i = 3; i < args.count; i += 2) {

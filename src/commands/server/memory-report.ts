@@ -1,6 +1,6 @@
 /**
- * MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE. Statistics of Redis without a counterpart in Skein are missing, as in INFO. The numbers are read
- * without latches, so those of different shards are not from the same moment.
+ * MEMORY STATS, DOCTOR, MALLOC-STATS and PURGE. Statistics of Redis without a counterpart in Skein are missing, as in
+ * INFO. The numbers are read without latches, so those of different shards are not from the same moment.
  */
 
 import { PURGE_STEP_BYTES } from '../../../native-free-shm/memory/pool-keeper.ts';
@@ -165,7 +165,10 @@ export function memoryMallocStats({ server }: Session, _args: Args, reply: Reply
   reply.verbatim(`skein-arena\n${[...shards, ...pools].join('\n')}\n`, 'txt');
 }
 
-/** Returns the free pages to the system. Like Redis without jemalloc, it replies OK if the process cannot; INFO has `mem_returns_pages`. */
+/**
+ * Returns the free pages to the system. Like Redis without jemalloc, it replies OK if the process cannot; INFO has
+ * `mem_returns_pages`.
+ */
 export function memoryPurge({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const discard = pageDiscarder();
   if (discard === null) return reply.ok();

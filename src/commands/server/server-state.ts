@@ -9,7 +9,10 @@ import { busyRefusal } from '../scripting/script-cache.ts';
 
 const BGSAVE_OPTIONS = ['schedule', 'cancel'] as const;
 
-/** Returns when the running script began, or else the present, in Unix microseconds. Most scripts never ask, so none reads the clock for this. */
+/**
+ * Returns when the running script began, or else the present, in Unix microseconds. Most scripts never ask, so none
+ * reads the clock for this.
+ */
 function startMicros({ server }: Session): number {
   const { store } = server.scripting;
   const elapsedMs = store.runsOn(server.thread) ? store.runsForMs(server.thread, server.uptimeMs()) : 0;
@@ -38,7 +41,9 @@ export function bgsave(session: Session, args: Args, reply: ReplyWriter): void {
   session.server.control.ask(session, { kind: 'save', how });
 }
 
-/** Runs LOLWUT, which replies with the version. Redis draws pictures for some versions, and does this for all others. */
+/**
+ * Runs LOLWUT, which replies with the version. Redis draws pictures for some versions, and does this for all others.
+ */
 export function lolwut({ server }: Session, _args: Args, reply: ReplyWriter): void {
   reply.verbatim(`Redis ver. ${server.settings.text('redis-version')}\n`, 'txt');
 }

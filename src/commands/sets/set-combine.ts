@@ -1,5 +1,6 @@
 /**
- * SINTER, SUNION, SDIFF, their STORE forms, SINTERCARD, SUNIONCARD and SDIFFCARD. The STORE forms collect the result in private memory before they change a key.
+ * SINTER, SUNION, SDIFF, their STORE forms, SINTERCARD, SUNIONCARD and SDIFFCARD. The STORE forms collect the result in
+ * private memory before they change a key.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -38,8 +39,8 @@ const inputs: SetInput[] = [];
 let found = 0;
 
 /**
- * Looks up the keys in arguments `first` to `last`, and clears the result. Returns false after an error reply. Among many keys, repetitions after the
- * first key are skipped: they do not change the result, but could take hours.
+ * Looks up the keys in arguments `first` to `last`, and clears the result. Returns false after an error reply. Among
+ * many keys, repetitions after the first key are skipped: they do not change the result, but could take hours.
  */
 function openInputs(ctx: CommandContext, first: number, last: number, reply: ReplyWriter): boolean {
   collector.clear();

@@ -15,7 +15,10 @@ import { settleRemoval } from './set-store.ts';
 
 /** The max number of members that one journal record of SPOP removes. */
 const MEMBERS_PER_RECORD = 1024;
-/** Distinct members are picked one by one if the set has at least this many times as many; else in one pass over the set. */
+/**
+ * Distinct members are picked one by one if the set has at least this many times as many; else in one pass over the
+ * set.
+ */
 const FEW_OF = 3;
 
 const cursor = new SetCursor();

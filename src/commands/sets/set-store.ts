@@ -15,7 +15,10 @@ const FEW_BYTES = 64 * 1024;
 /** A page of a set's table; with short members only its directory can be longer. */
 const PAGE_BLOCK_BYTES = 192 * 1024;
 
-/** Reserves memory for `members` more members of the set `entry` (0 for a new one) of the last look-up. Returns false after an OOM reply. */
+/**
+ * Reserves memory for `members` more members of the set `entry` (0 for a new one) of the last look-up. Returns false
+ * after an OOM reply.
+ */
 export function reserveMembers(
   ctx: CommandContext,
   entry: number,
@@ -46,7 +49,10 @@ export function createSet(ctx: CommandContext, arg: number, sets: Sets): number 
   );
 }
 
-/** Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if the set is empty. */
+/**
+ * Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if
+ * the set is empty.
+ */
 export function settleRemoval(
   ctx: CommandContext,
   arg: number,
@@ -73,8 +79,9 @@ export function storeNothing(ctx: CommandContext, arg: number, old: number, repl
 }
 
 /**
- * Replaces the value of key argument `arg` by the collected members, which are distinct, and replies with their number. Removes the key if
- * there are none. The new set starts with `encoding`; with `isIntegers` it becomes an intset if the limits allow.
+ * Replaces the value of key argument `arg` by the collected members, which are distinct, and replies with their number.
+ * Removes the key if there are none. The new set starts with `encoding`; with `isIntegers` it becomes an intset if the
+ * limits allow.
  */
 export function storeMembers(
   ctx: CommandContext,

@@ -83,7 +83,10 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   reply.integer(1);
 }
 
-/** Adds argument 3 to the set `target` at key argument 2, or creates the set if `target` is 0. Returns false if it was a member before. */
+/**
+ * Adds argument 3 to the set `target` at key argument 2, or creates the set if `target` is 0. Returns false if it was a
+ * member before.
+ */
 function addTo(ctx: CommandContext, target: number, args: Args): boolean {
   const ks = ctx.space(2);
   const { sets } = ks.values;

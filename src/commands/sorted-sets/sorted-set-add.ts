@@ -87,8 +87,8 @@ export function reserveForScores(pairs: number): Float64Array {
 }
 
 /**
- * Adds the members at arguments first, first + step … to the sorted set at key argument 1, and replies. Their scores are in the buffer of
- * `reserveForScores`. `flags` combines ADD_FLAGs and CHANGED.
+ * Adds the members at arguments first, first + step … to the sorted set at key argument 1, and replies. Their scores
+ * are in the buffer of `reserveForScores`. `flags` combines ADD_FLAGs and CHANGED.
  */
 export function addScored(
   ctx: CommandContext,

@@ -17,8 +17,8 @@ const ZERO = 48;
 const LETTER_X = 120;
 
 /**
- * Returns true if one of the arguments from `first` to `end` - 1, which are numbers, is hexadecimal, as in `0x1p3`. Valkey 9 rejects those, also from
- * its master, so no record may have them.
+ * Returns true if one of the arguments from `first` to `end` - 1, which are numbers, is hexadecimal, as in `0x1p3`.
+ * Valkey 9 rejects those, also from its master, so no record may have them.
  */
 export function hasHexadecimal({ buf, starts, ends }: Args, first: number, end: number): boolean {
   for (let arg = first; arg < end; arg++)

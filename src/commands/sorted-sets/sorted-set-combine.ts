@@ -1,6 +1,6 @@
 /**
- * ZUNION, ZINTER, ZDIFF, their STORE forms and ZINTERCARD. The result is collected in private memory before a key changes.
- * Inputs are sorted sets, or sets, whose members have the score 1.
+ * ZUNION, ZINTER, ZDIFF, their STORE forms and ZINTERCARD. The result is collected in private memory before a key
+ * changes. Inputs are sorted sets, or sets, whose members have the score 1.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -110,7 +110,10 @@ class Combination implements ElementVisitor {
     return true;
   }
 
-  /** True for AGGREGATE COUNT, which Redis 7 does not know, and for weights that Valkey rejects. The journal then gets the result. */
+  /**
+   * True for AGGREGATE COUNT, which Redis 7 does not know, and for weights that Valkey rejects. The journal then gets
+   * the result.
+   */
   get isForeign(): boolean {
     return this.aggregate === AGGREGATE.count || this.hasHexadecimalWeight;
   }

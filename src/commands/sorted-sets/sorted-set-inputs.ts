@@ -10,7 +10,10 @@ const MEMBER_SCORE = 1;
 /** The inputs share one cursor, because it takes a kilobyte of the heap and only one input is visited at a time. */
 const cursor = new SetCursor();
 
-/** `element` gets one element after the other and returns false to stop. It may look members up with CombineInput.find only. */
+/**
+ * `element` gets one element after the other and returns false to stop. It may look members up with CombineInput.find
+ * only.
+ */
 export interface ElementVisitor {
   element(buf: Buffer, start: number, end: number, score: number): boolean;
 }

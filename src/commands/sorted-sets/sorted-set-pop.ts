@@ -30,8 +30,8 @@ function setCount(ctx: CommandContext): number {
 }
 
 /**
- * Removes `count` elements from an end of the set that was looked up at key argument `arg`, and writes their members and scores. The
- * set must have that many elements, and the caller has written the array header.
+ * Removes `count` elements from an end of the set that was looked up at key argument `arg`, and writes their members
+ * and scores. The set must have that many elements, and the caller has written the array header.
  */
 export function popElements(
   ctx: CommandContext,
@@ -123,7 +123,9 @@ export function zmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   reply.nullArray();
 }
 
-/** Pops from the set that was looked up at key argument `arg`, writes the key and the elements, and records the effect. */
+/**
+ * Pops from the set that was looked up at key argument `arg`, writes the key and the elements, and records the effect.
+ */
 export function popForReply(ctx: CommandContext, args: Args, arg: number, asked: PopRequest, reply: ReplyWriter): void {
   const popped = Math.min(asked.count, setCount(ctx));
   reply.array(2);

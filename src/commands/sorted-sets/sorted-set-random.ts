@@ -60,7 +60,10 @@ function replyRepeated(
   });
 }
 
-/** Replies with `count` distinct random elements, at most all, in order of rank. Every selection has the same probability (Floyd's algorithm). */
+/**
+ * Replies with `count` distinct random elements, at most all, in order of rank. Every selection has the same
+ * probability (Floyd's algorithm).
+ */
 function replyDistinct(
   ctx: CommandContext,
   sets: SortedSets,

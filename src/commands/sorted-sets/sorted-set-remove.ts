@@ -35,8 +35,8 @@ export function zrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 /**
- * Removes the elements with the ranks from … to - 1 and replies. If few elements remain, they are copied to a new set, and the old set
- * is freed in steps: the latch is held only as long as the copying takes.
+ * Removes the elements with the ranks from … to - 1 and replies. If few elements remain, they are copied to a new set,
+ * and the old set is freed in steps: the latch is held only as long as the copying takes.
  */
 function removeRanks(ctx: CommandContext, from: number, to: number, event: KeyEvent, reply: ReplyWriter): void {
   const { ks, entry } = ctx;

@@ -33,7 +33,10 @@ export const SORTED_SET_WALK: MemberWalk = {
   },
 };
 
-/** Writes the loaded member if it matches the pattern, and `score` unless that is null. Returns the number of replies written. */
+/**
+ * Writes the loaded member if it matches the pattern, and `score` unless that is null. Returns the number of replies
+ * written.
+ */
 function replyLoaded(score: string | null, pattern: GlobPattern, reply: ReplyWriter): number {
   if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return 0;
   reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);

@@ -28,7 +28,10 @@ export function reserveMembers(ctx: CommandContext, members: number, memberBytes
   return false;
 }
 
-/** Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if the set is empty. */
+/**
+ * Finishes a removal from the set at key argument `arg`: stores its new root, signals `event`, and removes the key if
+ * the set is empty.
+ */
 export function settleRemoval(
   ctx: CommandContext,
   arg: number,
@@ -45,8 +48,8 @@ export function settleRemoval(
 }
 
 /**
- * Stores the collected, sorted members at key argument `arg`, replaces a value of any type, and replies with their number. Without
- * members the key is removed.
+ * Stores the collected, sorted members at key argument `arg`, replaces a value of any type, and replies with their
+ * number. Without members the key is removed.
  */
 export function storeCollected(
   ctx: CommandContext,

@@ -29,7 +29,10 @@ export function idArgument(args: Args, index: number, id: StreamId, reply: Reply
   return false;
 }
 
-/** Parses an end of an interval; an exclusive one is moved by one id, so that `id` is inclusive. Returns false after an error reply. */
+/**
+ * Parses an end of an interval; an exclusive one is moved by one id, so that `id` is inclusive. Returns false after an
+ * error reply.
+ */
 export function endArgument(args: Args, index: number, id: StreamId, isStart: boolean, reply: ReplyWriter): boolean {
   const end = id.parseEnd(args.buf, args.starts[index], args.ends[index], isStart);
   if (end === INTERVAL_END.included) return true;
@@ -91,7 +94,10 @@ export function effectTimes(effect: RecordWriter, times: number): void {
   else effect.argNumber(times);
 }
 
-/** Writes the entry at the cursor: id, fields and values. `more` is the number of elements that the caller writes after these two. */
+/**
+ * Writes the entry at the cursor: id, fields and values. `more` is the number of elements that the caller writes after
+ * these two.
+ */
 export function replyEntry(reply: ReplyWriter, cursor: StreamCursor, more = 0): void {
   reply.array(2 + more);
   replyId(reply, cursor.id);

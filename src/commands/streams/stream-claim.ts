@@ -148,7 +148,10 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   ctx.dirty++;
 }
 
-/** Claims the entry `id` for the consumer if the options allow it. Returns true if it did; the cursor is then at the entry. */
+/**
+ * Claims the entry `id` for the consumer if the options allow it. Returns true if it did; the cursor is then at the
+ * entry.
+ */
 function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
   const { streams, group, root } = access;
   const { groups } = streams;
@@ -223,7 +226,10 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
   replyAround(reply, mark, isMore ? pending.tree.entry() : 0, deleted);
 }
 
-/** Writes the deleted ids after the claimed entries, and inserts the next start id before them: that of `next`, 0-0 if it is 0. */
+/**
+ * Writes the deleted ids after the claimed entries, and inserts the next start id before them: that of `next`, 0-0 if
+ * it is 0.
+ */
 function replyAround(reply: ReplyWriter, mark: number, next: number, deleted: readonly StreamId[]): void {
   reply.array(deleted.length);
   for (const deletedId of deleted) replyId(reply, deletedId);

@@ -15,8 +15,8 @@ import { GroupReferences, REFERENCES, referencesArgument } from './stream-refere
 
 const GROUP = 2;
 /**
- * The replies for each id. `missing` means that there is no such entry, or that it is not pending in the group; `kept` that a group still refers to
- * it.
+ * The replies for each id. `missing` means that there is no such entry, or that it is not pending in the group; `kept`
+ * that a group still refers to it.
  */
 const OUTCOME = { missing: -1, deleted: 1, kept: 2 } as const;
 

@@ -84,7 +84,10 @@ export function effectConsumer(
   effectArgument(effect, args, consumerName);
 }
 
-/** Records `XDEL key id …`, or with a group `XACK key group id …`, in several records if there are many ids. The key is argument 1. */
+/**
+ * Records `XDEL key id …`, or with a group `XACK key group id …`, in several records if there are many ids. The key is
+ * argument 1.
+ */
 export function effectIds(ctx: CommandContext, args: Args, streams: Streams, group: number, ids: StreamIdList): void {
   const { groups } = streams;
   for (let from = 0; from < ids.count; from += IDS_PER_RECORD) {

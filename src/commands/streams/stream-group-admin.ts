@@ -51,7 +51,10 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
   return true;
 }
 
-/** Looks up the key, which must exist, and the group, which must exist if `needsGroup`. Returns false after an error reply. */
+/**
+ * Looks up the key, which must exist, and the group, which must exist if `needsGroup`. Returns false after an error
+ * reply.
+ */
 function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: boolean): boolean {
   if (!access.open(ctx, args, KEY, GROUP, true, reply)) return false;
   if (access.root === 0) {

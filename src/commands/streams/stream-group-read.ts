@@ -1,8 +1,9 @@
 /**
- * XREADGROUP. Its effects are XCLAIM for each entry and XGROUP SETID for the position of a group. CLAIM is in stream-idle-claim.ts.
+ * XREADGROUP. Its effects are XCLAIM for each entry and XGROUP SETID for the position of a group. CLAIM is in
+ * stream-idle-claim.ts.
  *
- * A blocked client runs it again when one of its streams has grown, was removed or replaced, or lost the group; then the reply is an error. That run
- * reads only the streams whose shards are held.
+ * A blocked client runs it again when one of its streams has grown, was removed or replaced, or lost the group; then
+ * the reply is an error. That run reads only the streams whose shards are held.
  */
 
 import { WORK_PER_STEP } from '../../engine/api/budget.ts';
@@ -28,7 +29,10 @@ import { StreamReadRequest } from './stream-read-request.ts';
 
 const NONE: readonly number[] = [];
 const request = new StreamReadRequest();
-/** The id after which to read the consumer's pending entries, for each key. The greatest id means that new entries are read. */
+/**
+ * The id after which to read the consumer's pending entries, for each key. The greatest id means that new entries are
+ * read.
+ */
 const after: StreamId[] = [];
 const start = new StreamId();
 const lastId = new StreamId();
@@ -68,7 +72,10 @@ export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter):
   else waitForIdle(ctx, args, reply);
 }
 
-/** Blocks the client until it can have an entry. Those that become idle meanwhile are found because the command runs again. */
+/**
+ * Blocks the client until it can have an entry. Those that become idle meanwhile are found because the command runs
+ * again.
+ */
 function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { firstKey, keys, blockMs, blockAt, claimIdleMs } = request;
   let lookMs = Number.POSITIVE_INFINITY;
@@ -126,7 +133,9 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
   return false;
 }
 
-/** Sets `streams`, `root` and `group` for the entry `h` of `key`. Returns false if the key or the group does not exist. */
+/**
+ * Sets `streams`, `root` and `group` for the entry `h` of `key`. Returns false if the key or the group does not exist.
+ */
 function openGroup(ctx: CommandContext, args: Args, h: number): boolean {
   if (h === 0) return false;
   streams = streamsOf(ctx);

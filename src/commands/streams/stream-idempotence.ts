@@ -1,6 +1,6 @@
 /**
- * XADD with IDMP or IDMPAUTO adds an entry once, however often its producer sends it. The journal gets XADD without these options, then
- * XIDMPRECORD for the id; for a repetition the latter alone.
+ * XADD with IDMP or IDMPAUTO adds an entry once, however often its producer sends it. The journal gets XADD without
+ * these options, then XIDMPRECORD for the id; for a repetition the latter alone.
  */
 import { createHash } from 'node:crypto';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -23,7 +23,10 @@ export class IdempotentAdd {
   private producer!: Buffer;
   private entryId!: Buffer;
 
-  /** Parses the option at argument `at`. Returns its last index, 0 if the argument is another word, or -1 after an error reply. */
+  /**
+   * Parses the option at argument `at`. Returns its last index, 0 if the argument is another word, or -1 after an error
+   * reply.
+   */
   parse(args: Args, at: number, reply: ReplyWriter): number {
     const isAuto = args.equalsIgnoreCase(at, 'idmpauto');
     const last = at + (isAuto ? 1 : 2);
@@ -53,7 +56,10 @@ export class IdempotentAdd {
     this.entryId = this.idAt === 0 ? fieldsId(args, first) : args.bytes(this.idAt);
   }
 
-  /** Loads the id of the entry that the producer has already added. Returns false for a new entry. `root` is the stream's, or 0 if absent. */
+  /**
+   * Loads the id of the entry that the producer has already added. Returns false for a new entry. `root` is the
+   * stream's, or 0 if absent.
+   */
   find(ctx: CommandContext, streams: Streams, root: number, found: StreamId): boolean {
     const own = root === 0 ? 0 : streams.producersOf(root);
     if (own === 0) return false;

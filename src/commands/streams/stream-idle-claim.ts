@@ -1,4 +1,7 @@
-/** XREADGROUP with CLAIM: the consumer first gets pending entries that have been idle for some time, also those of other consumers. */
+/**
+ * XREADGROUP with CLAIM: the consumer first gets pending entries that have been idle for some time, also those of other
+ * consumers.
+ */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -7,14 +10,17 @@ import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { replyEntry, replyTimes } from './stream-arguments.ts';
 import { effectClaim } from './stream-effects.ts';
 
-/** A waiting client looks for idle entries again at the latest after this time, or after the idle time that it asks for if that is longer. */
+/**
+ * A waiting client looks for idle entries again at the latest after this time, or after the idle time that it asks for
+ * if that is longer.
+ */
 const MIN_RETRY_MS = 100;
 
 const id = new StreamId();
 
 /**
- * Returns up to `max` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the stream are left out. The
- * group must have an index by delivery time.
+ * Returns up to `max` entries that have been idle for `minIdleMs`, the idlest first. Entries that were deleted from the
+ * stream are left out. The group must have an index by delivery time.
  */
 export function idleEntries(
   streams: Streams,
@@ -37,8 +43,8 @@ export function idleEntries(
 }
 
 /**
- * Gives these pending entries to the consumer, and replies for each with id, fields, idle time and number of deliveries before this one. `key`
- * and `groupName` are argument indexes.
+ * Gives these pending entries to the consumer, and replies for each with id, fields, idle time and number of deliveries
+ * before this one. `key` and `groupName` are argument indexes.
  */
 export function claimIdle(
   ctx: CommandContext,
@@ -68,7 +74,10 @@ export function claimIdle(
   ctx.dirty += entries.length;
 }
 
-/** Returns the Unix time in ms at which a client that has found nothing looks again. `minIdleMs` is the idle time that it asks for. */
+/**
+ * Returns the Unix time in ms at which a client that has found nothing looks again. `minIdleMs` is the idle time that
+ * it asks for.
+ */
 export function nextLookMs(streams: Streams, group: number, nowMs: number, minIdleMs: number): number {
   const { pending } = streams.groups;
   const next = pending.byTime.deliveredAfter(pending.byTimeOf(group), nowMs - minIdleMs);

@@ -23,7 +23,10 @@ export const PRODUCER_ID_TOO_LONG = 'ERR the id of a producer or of its entry is
 const id = new StreamId();
 const present = new StreamId();
 
-/** Returns for how many seconds ids count. `own` is the root of the stream's producers, or 0 if it has none: then the server's setting holds. */
+/**
+ * Returns for how many seconds ids count. `own` is the root of the stream's producers, or 0 if it has none: then the
+ * server's setting holds.
+ */
 export function idmpDuration(streams: Streams, own: number): number {
   return own === 0 ? streams.limits.streamIdmpDuration : streams.producers.duration(own);
 }
@@ -38,7 +41,10 @@ export function idsCountSince(streams: Streams, own: number, nowMs: number): num
   return nowMs - idmpDuration(streams, own) * MS_PER_S + 1;
 }
 
-/** Notes that the producer has added the entry `entryId` under `producersId`, or sent it again. `root` is the stream at key argument 1. */
+/**
+ * Notes that the producer has added the entry `entryId` under `producersId`, or sent it again. `root` is the stream at
+ * key argument 1.
+ */
 export function recordId(
   ctx: CommandContext,
   args: Args,
@@ -83,8 +89,8 @@ function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: n
 }
 
 /**
- * Runs XIDMPRECORD key producer id entry-id. In a replay it also stands for repetitions, the entry may be gone, and an id that no longer counts may
- * come again.
+ * Runs XIDMPRECORD key producer id entry-id. In a replay it also stands for repetitions, the entry may be gone, and an
+ * id that no longer counts may come again.
  */
 export function xidmprecord(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!idArgument(args, 4, id, reply)) return;
@@ -147,8 +153,8 @@ export function xcfgset(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 /**
- * Sets the limits of the stream of the last look-up; 0 keeps a limit. If one changes, the stream forgets all ids. Returns false if there is no
- * memory.
+ * Sets the limits of the stream of the last look-up; 0 keeps a limit. If one changes, the stream forgets all ids.
+ * Returns false if there is no memory.
  */
 function setLimits(ctx: CommandContext, args: Args, duration: number, maxIds: number): boolean {
   const streams = streamsOf(ctx);

@@ -1,6 +1,6 @@
 /**
- * XREAD. A blocked client runs it again when one of its streams has grown, with the ids that `$` stood for in the first run. `+` means the
- * last entry, whenever the client is served.
+ * XREAD. A blocked client runs it again when one of its streams has grown, with the ids that `$` stood for in the first
+ * run. `+` means the last entry, whenever the client is served.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';

@@ -1,6 +1,6 @@
 /**
- * KEEPREF, DELREF and ACKED: what becomes of entries that consumer groups still refer to when XADD, XTRIM, XDELEX and XACKDEL delete them. A
- * group refers to entries that are pending in it, and to those that it has not read yet.
+ * KEEPREF, DELREF and ACKED: what becomes of entries that consumer groups still refer to when XADD, XTRIM, XDELEX and
+ * XACKDEL delete them. A group refers to entries that are pending in it, and to those that it has not read yet.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
@@ -11,8 +11,8 @@ import type { Streams } from '../../storage/types/streams/stream-value.ts';
 import { effectIds } from './stream-effects.ts';
 
 /**
- * With `keep` the entry is deleted, but stays pending. With `drop` it also stops being pending. With `protect` it is deleted only if no group refers
- * to it.
+ * With `keep` the entry is deleted, but stays pending. With `drop` it also stops being pending. With `protect` it is
+ * deleted only if no group refers to it.
  */
 export const REFERENCES = { none: 0, keep: 1, drop: 2, protect: 3 } as const;
 

@@ -39,7 +39,10 @@ export class StreamTrimming {
   references: number = REFERENCES.none;
   readonly idempotent = new IdempotentAdd();
 
-  /** Parses the options from argument 2 on. Returns the index after them (for XADD that of the id), or -1 after an error reply. */
+  /**
+   * Parses the options from argument 2 on. Returns the index after them (for XADD that of the id), or -1 after an error
+   * reply.
+   */
   parse(ctx: CommandContext, args: Args, isAdd: boolean, reply: ReplyWriter): number {
     this.strategy = TRIM.none;
     this.approximate = this.onlyPresent = this.limitGiven = false;
@@ -121,7 +124,10 @@ export class StreamTrimming {
     return this.strategy !== TRIM.none && this.references > REFERENCES.keep;
   }
 
-  /** True if the command must be recorded in another form. Redis 7 does not know all options, and nodes can differ in a replay. */
+  /**
+   * True if the command must be recorded in another form. Redis 7 does not know all options, and nodes can differ in a
+   * replay.
+   */
   get needsEffect(): boolean {
     return this.approximate || this.references !== REFERENCES.none || this.idempotent.producerAt !== 0;
   }
@@ -152,8 +158,8 @@ export class StreamTrimming {
   }
 
   /**
-   * Adds the exact limit to an effect: approximate trimming depends on the sizes of nodes, which can differ in a replay. A selective one is
-   * recorded as the id of the first entry that is left, and by `recordRest`.
+   * Adds the exact limit to an effect: approximate trimming depends on the sizes of nodes, which can differ in a
+   * replay. A selective one is recorded as the id of the first entry that is left, and by `recordRest`.
    */
   writeExact(effect: RecordWriter, streams: Streams, root: number): void {
     if (this.strategy === TRIM.none) return;

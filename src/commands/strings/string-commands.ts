@@ -288,7 +288,9 @@ const COUNTERS: CommandSpec[] = [
   },
 ];
 
-/** Commands that are newer than Redis 7.2: DELIFEQ of Valkey 9; DIGEST, DELEX and MSETEX of Redis 8.4, INCREX of 8.8. */
+/**
+ * Commands that are newer than Redis 7.2: DELIFEQ of Valkey 9; DIGEST, DELEX and MSETEX of Redis 8.4, INCREX of 8.8.
+ */
 const NEWER: CommandSpec[] = [
   command('increx', '8.8.0', -2, ['write', 'denyoom', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {
     summary: 'Adds to the number at a key within bounds, and sets or removes the time when the key expires.',

@@ -1,4 +1,6 @@
-/** The conditions IFEQ, IFNE, IFDEQ and IFDNE of SET and DELEX, and DIGEST. A digest is XXH3 in 16 hexadecimal digits. */
+/**
+ * The conditions IFEQ, IFNE, IFDEQ and IFDNE of SET and DELEX, and DIGEST. A digest is XXH3 in 16 hexadecimal digits.
+ */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';

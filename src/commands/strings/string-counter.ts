@@ -1,6 +1,6 @@
 /**
- * Counters are strings of decimal digits. Sums below 2^53 are computed as numbers, the rest of int64 as bigints. INCRBYFLOAT computes
- * in long double, as Redis does.
+ * Counters are strings of decimal digits. Sums below 2^53 are computed as numbers, the rest of int64 as bigints.
+ * INCRBYFLOAT computes in long double, as Redis does.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';

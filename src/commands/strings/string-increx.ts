@@ -1,6 +1,6 @@
 /**
- * INCREX: adds to a counter within bounds, and sets its expiry time. An increment that would leave the bounds is refused, or cut short with SATURATE.
- * The journal gets the result, because Redis 7 does not know the command.
+ * INCREX: adds to a counter within bounds, and sets its expiry time. An increment that would leave the bounds is
+ * refused, or cut short with SATURATE. The journal gets the result, because Redis 7 does not know the command.
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';

@@ -36,8 +36,8 @@ function pairsComplete(args: Args, reply: ReplyWriter, commandName: string): boo
 }
 
 /**
- * Reserves memory in every shard for the pairs from argument `first` to `end` - 1 (rule "nothing fails under a latch"). Returns false after an OOM
- * reply.
+ * Reserves memory in every shard for the pairs from argument `first` to `end` - 1 (rule "nothing fails under a latch").
+ * Returns false after an OOM reply.
  */
 export function reserveForPairs(
   ctx: CommandContext,

@@ -82,8 +82,9 @@ export class StringOptions {
   comparandArg = 0;
 
   /**
-   * Reads the arguments from `first` on. Returns false on a syntax error. A record (`isRecord`) may combine options that exclude each other, because
-   * Redis and Valkey accept some such orders. Then the last lifetime counts, and the conditions are dropped: they have held on the master.
+   * Reads the arguments from `first` on. Returns false on a syntax error. A record (`isRecord`) may combine options
+   * that exclude each other, because Redis and Valkey accept some such orders. Then the last lifetime counts, and the
+   * conditions are dropped: they have held on the master.
    */
   read(args: Args, first: number, rules: readonly OptionRule[], isRecord = false): boolean {
     let dropped = 0;
@@ -126,8 +127,9 @@ export class StringOptions {
 }
 
 /**
- * Returns `baseMs` plus argument `index` in units of `unitMs`, or NaN after an error reply. The argument must be positive. An expiry time that does
- * not fit into 64 bits is an error, as in Redis. Skein stores 53 bits: later expiry times become the last one that fits, in the year 287396.
+ * Returns `baseMs` plus argument `index` in units of `unitMs`, or NaN after an error reply. The argument must be
+ * positive. An expiry time that does not fit into 64 bits is an error, as in Redis. Skein stores 53 bits: later expiry
+ * times become the last one that fits, in the year 287396.
  */
 export function expiryArgument(
   args: Args,

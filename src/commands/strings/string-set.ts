@@ -57,9 +57,10 @@ function conditionMet(ks: Keyspace, h: number, args: Args, bits: number): boolea
 }
 
 /**
- * Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `h` (0 if absent), and journals a SET with the absolute expiry time.
- * Removes the key if the expiry time has passed (rule "expired keys stay gone"). `isExpireFirst` is the order of the two events: Redis raises `expire` before
- * `set` in MSETEX, and behind it otherwise.
+ * Makes argument `valueArg` the value of key argument `keyArg`, whose entry is `h` (0 if absent), and journals a SET
+ * with the absolute expiry time. Removes the key if the expiry time has passed (rule "expired keys stay gone").
+ * `isExpireFirst` is the order of the two events: Redis raises `expire` before `set` in MSETEX, and behind it
+ * otherwise.
  */
 export function setWithExpiry(
   ctx: CommandContext,

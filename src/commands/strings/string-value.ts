@@ -1,4 +1,7 @@
-/** Replies with, stores and resizes string values; shared by all commands on them, also those of bitmaps and HyperLogLogs. */
+/**
+ * Replies with, stores and resizes string values; shared by all commands on them, also those of bitmaps and
+ * HyperLogLogs.
+ */
 
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -40,7 +43,10 @@ export function replyValue(ctx: CommandContext, h: number, reply: ReplyWriter): 
   replyBytes(ctx, h, ks.vStart, ks.vEnd, reply);
 }
 
-/** Replies with bytes [start, end) of the string `h`, which `ks.value` has loaded. Long ranges are copied after the latch is released. */
+/**
+ * Replies with bytes [start, end) of the string `h`, which `ks.value` has loaded. Long ranges are copied after the
+ * latch is released.
+ */
 export function replyBytes(ctx: CommandContext, h: number, start: number, end: number, reply: ReplyWriter): void {
   const ks = ctx.ks;
   if (end - start > MAX_LATCHED_BYTES) ctx.large.reply(ks, h, start, end, reply);
@@ -64,7 +70,10 @@ export function store(
   ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }
 
-/** Stores a value that was copied to a private block before the latch was taken. Returns false if there is no such block. */
+/**
+ * Stores a value that was copied to a private block before the latch was taken. Returns false if there is no such
+ * block.
+ */
 function storePrivate(
   ctx: CommandContext,
   args: Args,
@@ -112,7 +121,10 @@ export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: Re
   return false;
 }
 
-/** Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up. Returns false after an OOM reply, and throws if it can never fit. */
+/**
+ * Reserves memory for a value that grows to `valueBytes`, in the keyspace of the last look-up. Returns false after an
+ * OOM reply, and throws if it can never fit.
+ */
 export function reserveFor(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= SMALL_GROWTH_BYTES) return true;
   ctx.budget.checkValue(ctx.ks, valueBytes);
@@ -122,8 +134,9 @@ export function reserveFor(ctx: CommandContext, valueBytes: number, reply: Reply
 }
 
 /**
- * Resizes the string at key argument `keyArg`, whose entry is `h`, or creates it if `h` is 0. New bytes are zeros. Call `reserveFor` first. The
- * keyspace's `vBuf`, `vStart` and `vEnd` then cover the value, and the caller may write through them.
+ * Resizes the string at key argument `keyArg`, whose entry is `h`, or creates it if `h` is 0. New bytes are zeros. Call
+ * `reserveFor` first. The keyspace's `vBuf`, `vStart` and `vEnd` then cover the value, and the caller may write through
+ * them.
  */
 export function resize(ctx: CommandContext, keyArg: number, h: number, valueBytes: number): void {
   const { ks, db } = ctx;

@@ -1,6 +1,6 @@
 /**
- * Keeps the calls of all clients of one address in the program's order. ioredis-mock needs no connection, so tests that were written for it
- * subscribe or flush with a new client and go on with another one, without waiting.
+ * Keeps the calls of all clients of one address in the program's order. ioredis-mock needs no connection, so tests that
+ * were written for it subscribe or flush with a new client and go on with another one, without waiting.
  */
 export class CallOrder {
   private readonly connecting = new Set<object>();
@@ -16,7 +16,10 @@ export class CallOrder {
     this.connecting.add(client);
   }
 
-  /** Must be called when a client has connected or failed. The calls run later, when ioredis has finished its change of status. */
+  /**
+   * Must be called when a client has connected or failed. The calls run later, when ioredis has finished its change of
+   * status.
+   */
   recordSettled(client: object): void {
     if (!this.connecting.delete(client)) return;
     void Promise.resolve().then(() => {

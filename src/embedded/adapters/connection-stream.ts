@@ -1,7 +1,8 @@
 /**
  * The program's end of a connection without TCP (pipe-messages.ts): `server.connect()`.
  *
- * Bytes pass in both directions without a timer and without `process.nextTick`, so that they also pass while a test has replaced those.
+ * Bytes pass in both directions without a timer and without `process.nextTick`, so that they also pass while a test has
+ * replaced those.
  */
 import { Duplex } from 'node:stream';
 import { skeinError } from '../errors.ts';
@@ -60,7 +61,8 @@ export class ConnectionStream extends Duplex {
   }
 
   private send(bytes: Buffer, done: Done): void {
-    // The reader learns of the close after the last reply. An error here would destroy the stream with the replies in it.
+    // The reader learns of the close after the last reply. An error here would destroy the stream with the replies in
+    // it.
     if (this.hasServerClosed) return done();
     const count = Math.min(bytes.length, this.creditBytes);
     this.creditBytes -= count;

@@ -1,4 +1,7 @@
-/** Lets ioredis 5 and 6 use connections without a socket, through their option `Connector`. Nothing here imports ioredis. */
+/**
+ * Lets ioredis 5 and 6 use connections without a socket, through their option `Connector`. Nothing here imports
+ * ioredis.
+ */
 import type { Duplex } from 'node:stream';
 import { clearTimeout, setImmediate, setTimeout } from '../../env/real-time.ts';
 import type { IoredisOptions, SkeinServer } from '../program-api.ts';
@@ -55,8 +58,8 @@ export function connectorClass(open: () => Duplex | Promise<Duplex>): IoredisOpt
 }
 
 /**
- * Adds what ioredis expects of a socket. It begins as one that still connects: with a connected one ioredis would wait for
- * `process.nextTick`, which Jest's fake timers hold back.
+ * Adds what ioredis expects of a socket. It begins as one that still connects: with a connected one ioredis would wait
+ * for `process.nextTick`, which Jest's fake timers hold back.
  */
 function asConnectingSocket(stream: Duplex): Duplex {
   // There is no network to tune, no connecting that could time out, and no handle that keeps the process alive.

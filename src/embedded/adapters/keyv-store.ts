@@ -1,8 +1,8 @@
 /**
  * A store for Keyv 5 and 6, and so for cache-manager, on a database of an embedded server. Nothing here imports Keyv.
  *
- * An entry is the string `<namespace>::<key>`, as with @keyv/redis. Without a namespace it is `::<key>`, so that `clear` never deletes a
- * key that is not an entry.
+ * An entry is the string `<namespace>::<key>`, as with @keyv/redis. Without a namespace it is `::<key>`, so that
+ * `clear` never deletes a key that is not an entry.
  */
 import type { AsyncDb, Db, Reply, Value } from '../db/db-api.ts';
 
@@ -32,7 +32,10 @@ export class KeyvSkein {
     this.db = db;
   }
 
-  /** Only Keyv 6 asks this, and there is no other way to tell the versions apart. The answer makes it pass lifetimes, as Keyv 5 does. */
+  /**
+   * Only Keyv 6 asks this, and there is no other way to tell the versions apart. The answer makes it pass lifetimes, as
+   * Keyv 5 does.
+   */
   get capabilities(): { expires: false } {
     this.servesKeyv6 = true;
     return { expires: false };
@@ -147,7 +150,9 @@ export class KeyvSkein {
   }
 }
 
-/** Colons that could be taken for the separator are escaped, so that no prefix begins with that of another namespace. */
+/**
+ * Colons that could be taken for the separator are escaped, so that no prefix begins with that of another namespace.
+ */
 function prefixOf(namespace = ''): string {
   return `${namespace.replace(/:(?=:|$)|%(?=3A|25)/g, encodeURIComponent)}::`;
 }

@@ -9,8 +9,8 @@ export type Words = readonly Word[];
 const ELEMENTS_PER_COMMAND = 1000;
 
 /**
- * Returns commands that replace the keys of `data`. An array is a list, a Set is a set, a Map of `{ score }` is a sorted set, a plain object
- * is a hash, and the rest are strings. Throws a TypeError for anything else.
+ * Returns commands that replace the keys of `data`. An array is a list, a Set is a set, a Map of `{ score }` is a
+ * sorted set, a plain object is a hash, and the rest are strings. Throws a TypeError for anything else.
  */
 export function commandsOfData(data: Readonly<Record<string, unknown>>, keyPrefix: string): Words[] {
   const commands: Words[] = [];

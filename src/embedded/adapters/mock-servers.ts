@@ -1,4 +1,7 @@
-/** The servers behind the drop-in for ioredis-mock: one for each address that a client names. They have no port, and let the process end. */
+/**
+ * The servers behind the drop-in for ioredis-mock: one for each address that a client names. They have no port, and let
+ * the process end.
+ */
 import type { Duplex } from 'node:stream';
 import { setTimeout } from '../../env/real-time.ts';
 import { startInThisThread } from '../embedded-server.ts';
@@ -59,14 +62,18 @@ export class MockServer {
 
   async connect(): Promise<Duplex> {
     const server = await this.started;
-    // A test file may end before its client has connected. After any answer the client would try again, with a new server each time.
+    // A test file may end before its client has connected. After any answer the client would try again, with a new
+    // server each time.
     if (hasJestEnded()) return new Promise(() => {});
     const stream = server.connect();
     this.streams.add(stream);
     return stream.on('close', () => this.streams.delete(stream));
   }
 
-  /** Jest runs many test files in one process. The timers of a server would keep all modules of a finished file in memory. */
+  /**
+   * Jest runs many test files in one process. The timers of a server would keep all modules of a finished file in
+   * memory.
+   */
   private endWithJest(server: SkeinServer): void {
     if (typeof jest === 'undefined') return;
     if (!hasJestEnded()) {

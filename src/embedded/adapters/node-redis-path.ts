@@ -1,6 +1,6 @@
 /**
- * Lets node-redis 5 and 6 reach a server that has no port. They make their sockets themselves and take no stream, so the nearest thing is a
- * Unix socket (a named pipe on Windows) in front of `server.connect()`.
+ * Lets node-redis 5 and 6 reach a server that has no port. They make their sockets themselves and take no stream, so
+ * the nearest thing is a Unix socket (a named pipe on Windows) in front of `server.connect()`.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -9,7 +9,8 @@ import { PipeSocket } from './pipe-socket.ts';
 /** Links a client to a server in the same thread. `prepare` gets the session before its first command. */
 export function linkInThread(worker: WorkerThread, prepare?: (session: Session) => void): OpenLink {
   return (receive) => {
-    // The client's code must not run inside the server. A promise defers it, because no library of fake timers replaces promises.
+    // The client's code must not run inside the server. A promise defers it, because no library of fake timers replaces
+    // promises.
     const send = (message: ToClient): void => void Promise.resolve(message).then(receive);
     const socket = new PipeSocket(worker, { send });
     if (socket.connection !== null) prepare?.(socket.connection.session);

@@ -1,12 +1,12 @@
 /**
- * What the two ends of a connection without TCP say to each other. In one thread they call each other; with `ownThread` a MessagePort lies
- * between them.
+ * What the two ends of a connection without TCP say to each other. In one thread they call each other; with `ownThread`
+ * a MessagePort lies between them.
  *
  *   program ── ConnectionStream ── ToServer ──► PipeSocket ── Connection
  *                                ◄── ToClient ──
  *
- * Each end may have WINDOW_BYTES on their way, and gets credit for the bytes that the other end has taken. The window does what the
- * kernel's buffers do for a socket: behind it, back-pressure and the limits of a client apply.
+ * Each end may have WINDOW_BYTES on their way, and gets credit for the bytes that the other end has taken. The window
+ * does what the kernel's buffers do for a socket: behind it, back-pressure and the limits of a client apply.
  */
 
 export const WINDOW_BYTES = 256 * 1024;

@@ -11,7 +11,10 @@ import { asBuffer, CREDIT_BYTES, type ToClient, type ToServer, WINDOW_BYTES } fr
 export interface ClientLink {
   /** Must not run the client's code before it returns. */
   send(message: ToClient): void;
-  /** Returns a message that has arrived, without the event loop. A slow script asks for it, because it may be SCRIPT KILL. */
+  /**
+   * Returns a message that has arrived, without the event loop. A slow script asks for it, because it may be SCRIPT
+   * KILL.
+   */
   poll?(): ToServer | undefined;
 }
 
@@ -59,7 +62,8 @@ export class PipeSocket extends LocalSocket {
     if (message.kind === 'bytes') {
       this.takenBytes += message.bytes.length;
       if (connection.onBytes(asBuffer(message.bytes), 0, message.bytes.length)) this.resume();
-      // Messages leave together with the reply. Tests that were written for a mock expect them as soon as PUBLISH has returned.
+      // Messages leave together with the reply. Tests that were written for a mock expect them as soon as PUBLISH has
+      // returned.
       this.worker.pushes.catchUp();
     } else if (message.kind === 'credit') this.addCredit(message.bytes);
     else if (message.kind === 'end') connection.onEnd();

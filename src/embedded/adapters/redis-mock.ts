@@ -1,7 +1,8 @@
 /**
  * The drop-in for ioredis-mock: the real ioredis, connected to a server in this thread (mock-servers.ts).
  *
- * In a test the name 'ioredis' stands for this module itself. So ioredis is imported by the paths of its files, which no mock replaces.
+ * In a test the name 'ioredis' stands for this module itself. So ioredis is imported by the paths of its files, which
+ * no mock replaces.
  */
 import type { Callback, Command, Redis as RealRedis, RedisOptions } from 'ioredis';
 import redisModule from 'ioredis/built/Redis.js';
@@ -15,7 +16,10 @@ export interface MockOptions extends RedisOptions {
   notifyKeyspaceEvents?: string;
 }
 
-/** Returns the default export of a compiled module. Node.js gives the whole module for it, and test runners and bundlers may not. */
+/**
+ * Returns the default export of a compiled module. Node.js gives the whole module for it, and test runners and bundlers
+ * may not.
+ */
 export function defaultOf<T>(imported: T | { default: T }): T {
   return typeof imported === 'function' ? (imported as T) : (imported as { default: T }).default;
 }
@@ -82,7 +86,10 @@ export class RedisMock extends Redis {
     });
   }
 
-  /** ioredis announces a status in the next tick, which never comes under Jest's fake timers: `await connect()` would hang. */
+  /**
+   * ioredis announces a status in the next tick, which never comes under Jest's fake timers: `await connect()` would
+   * hang.
+   */
   setStatus(status: RealRedis['status'], detail?: unknown): void {
     // A client that reconnects holds up nobody, and has its own queue.
     if (status === 'connecting' && this.status !== 'reconnecting') this.order.recordConnecting(this);

@@ -11,7 +11,10 @@ import { AttachedRunner } from './attached-runner.ts';
 import { type Answer, CONTROL, LAYOUT_VERSION, type Share } from './link-memory.ts';
 import { serverClosed } from './server-link.ts';
 
-/** Attaching needs the event loops of the main thread and of the server's. It gives up if one of them does not run for this long. */
+/**
+ * Attaching needs the event loops of the main thread and of the server's. It gives up if one of them does not run for
+ * this long.
+ */
 const TIMEOUT_MS = 60_000;
 const STEP_MS = 1000;
 

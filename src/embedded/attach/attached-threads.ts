@@ -1,4 +1,6 @@
-/** The server's side of `share()`: admits threads, serves their rings, and takes their slots back when they have died. */
+/**
+ * The server's side of `share()`: admits threads, serves their rings, and takes their slots back when they have died.
+ */
 import { MessageChannel, threadId, type Worker } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { MAX_READERS } from '../../../native-free-shm/sync/reader-flags.ts';
@@ -75,7 +77,10 @@ export class AttachedThreads {
     watcher.unref();
   }
 
-  /** Admits the thread that has started this one. It needs no watcher, because Node.js ends this thread when that one dies. */
+  /**
+   * Admits the thread that has started this one. It needs no watcher, because Node.js ends this thread when that one
+   * dies.
+   */
   admitProgram(): ProgramAdmission {
     const { port1, port2 } = new MessageChannel();
     // The program probes the port with messages, which must not pile up.

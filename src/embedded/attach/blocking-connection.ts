@@ -22,7 +22,10 @@ export class BlockingConnection implements ChannelListener {
   /** The replies to the current request are buf[0, end). */
   private buf: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
   private end = 0;
-  /** The number of replies that are still to come, and where the next one begins. After the last one, that is where it began. */
+  /**
+   * The number of replies that are still to come, and where the next one begins. After the last one, that is where it
+   * began.
+   */
   private owed = 0;
   private start = 0;
   /** Where the first error among the earlier replies begins, or -1. */

@@ -1,9 +1,10 @@
 /**
- * Several connections over one pair of rings. Both ends use this class. The kind of a ring's message is the number of its channel, and the
- * payload is the next bytes of that channel. An empty payload closes it.
+ * Several connections over one pair of rings. Both ends use this class. The kind of a ring's message is the number of
+ * its channel, and the payload is the next bytes of that channel. An empty payload closes it.
  *
  * Invariant 1: bytes of any length pass in pieces that fit into the ring, so the shared memory of a link never grows.
- * Invariant 2: each end closes a channel exactly once, and its number is free when both have. So no late bytes reach its next user.
+ * Invariant 2: each end closes a channel exactly once, and its number is free when both have. So no late bytes reach
+ *              its next user.
  */
 import Denque from 'denque';
 import { RING_MAX_KIND, RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
@@ -68,7 +69,9 @@ export class Channels {
     return this.add(this.nextNumber, listener);
   }
 
-  /** Sends buf[start, end). Returns false if the bytes are still needed: they must then stay unchanged until `onSent`. */
+  /**
+   * Sends buf[start, end). Returns false if the bytes are still needed: they must then stay unchanged until `onSent`.
+   */
   send(channel: Channel, buf: Buffer, start: number, end: number): boolean {
     if (channel.listener === null || start === end) return true;
     const next = this.unsent.isEmpty() ? this.write(channel, buf, start, end) : start;

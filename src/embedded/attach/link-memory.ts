@@ -12,7 +12,9 @@ import type { ReplicaMemory } from '../replica/link-view.ts';
 /** Changes with any layout that an attached thread reads: a program may have two copies of the package. */
 export { SKEIN_VERSION as LAYOUT_VERSION } from '../../config/version.ts';
 
-/** What `share()` returns. It has none of the data's memory, because programs keep it for longer than the server lives. */
+/**
+ * What `share()` returns. It has none of the data's memory, because programs keep it for longer than the server lives.
+ */
 export interface Share extends SharedServer {
   /** A name that no other server has. */
   readonly id: string;
@@ -39,7 +41,10 @@ export function createControl(): SharedArrayBuffer {
   return new SharedArrayBuffer((CONTROL.doorbell + DOORBELL_WORDS) * 4);
 }
 
-/** Tells all attached threads that the server has ended. Those that wait for a reply notice it within PROBE_MS (server-link.ts). */
+/**
+ * Tells all attached threads that the server has ended. Those that wait for a reply notice it within PROBE_MS
+ * (server-link.ts).
+ */
 export function markClosed(control: Int32Array): void {
   Atomics.store(control, CONTROL.closed, 1);
   Atomics.add(control, CONTROL.news, 1);

@@ -4,9 +4,10 @@
  *   raise the flag ─► latches free? ─► state ordinary? ─► keys durable? ─► handler ─► lower the flag
  *                           └────────────────┴──────────────────┴─────────────┴─► no: the server runs the command
  *
- * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot (rule "attached threads
- *              only read").
- * Invariant 2: a command that would be refused or have to wait goes to the server. So a local reply is one that it could have given.
+ * Invariant 1: nothing here takes a lock or changes memory of the server, apart from the flag and the thread's own slot
+ *              (rule "attached threads only read").
+ * Invariant 2: a command that would be refused or have to wait goes to the server. So a local reply is one that it
+ *              could have given.
  */
 
 import { isLatchFree } from '../../../native-free-shm/sync/latch.ts';
@@ -126,7 +127,8 @@ export class LocalReads {
       if (!this.enter(shard === SEVERAL_SHARDS ? ALL_LATCHES : shard) || !this.read(command, args, db, clockMs))
         return false;
     } catch {
-      // Besides a refusal this may be a handler's own exception. The server then meets it, too, and answers with its error.
+      // Besides a refusal this may be a handler's own exception. The server then meets it, too, and answers with its
+      // error.
       this.ctx.large.dropReplies();
       return false;
     } finally {
@@ -177,7 +179,10 @@ export class LocalReads {
     return !reply.isCut && reply.pos <= reply.max;
   }
 
-  /** Returns true if all changes that the command can show are as durable as the policies require (rule "replies wait for their keys"). */
+  /**
+   * Returns true if all changes that the command can show are as durable as the policies require
+   * (rule "replies wait for their keys").
+   */
   private isDurable(command: Command, args: Args): boolean {
     const { ctx, router, journals } = this;
     // Recovery cuts off a transaction that is not in all files, and with it all later records.

@@ -1,7 +1,7 @@
 /**
- * The shards as an attached thread sees them. Handlers announce every change to the arena before they make it (rule "announce before
- * changing"), so these classes stop a handler while nothing has changed, and the server runs the command instead. That also holds for commands
- * that are added later.
+ * The shards as an attached thread sees them. Handlers announce every change to the arena before they make it
+ * (rule "announce before changing"), so these classes stop a handler while nothing has changed, and the server runs the
+ * command instead. That also holds for commands that are added later.
  */
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -27,7 +27,9 @@ class ReadOnlyArena extends Arena {
   override willChange = refuse;
   override willChangePart = refuse;
 
-  /** A dead thread's pin would stay for ever. None is needed, because long values are copied before the flag is lowered. */
+  /**
+   * A dead thread's pin would stay for ever. None is needed, because long values are copied before the flag is lowered.
+   */
   override pin(): void {}
   override unpin(): void {}
 }
@@ -52,7 +54,9 @@ export function readOnlySpaces(
   );
 }
 
-/** The context of local reads. It removes nothing that has expired, and reports the use of keys instead of recording it. */
+/**
+ * The context of local reads. It removes nothing that has expired, and reports the use of keys instead of recording it.
+ */
 export class ReadOnlyContext extends CommandContext {
   /** True if an eviction policy goes by the reads of keys. */
   reportsUse = false;
@@ -78,15 +82,19 @@ export class ReadOnlyContext extends CommandContext {
   }
 
   /**
-   * A key reads as missing only if it has expired by the time of its shard. This thread cannot advance that time, and a command of the server that
-   * has read the clock a moment earlier could still prolong the key, which would then return (rule "time per shard").
+   * A key reads as missing only if it has expired by the time of its shard. This thread cannot advance that time, and a
+   * command of the server that has read the clock a moment earlier could still prolong the key, which would then return
+   * (rule "time per shard").
    */
   override isExpired(ks: Keyspace, h: number): boolean {
     if (!super.isExpired(ks, h)) return false;
     return ks.expiryOf(h) <= this.headerTimes[ks.shard][SHARD_F64.newestMs] || refuse();
   }
 
-  /** Handlers ask this before they remove an expired key or field. Expired fields are left to the server, for the reason given at `isExpired`. */
+  /**
+   * Handlers ask this before they remove an expired key or field. Expired fields are left to the server, for the reason
+   * given at `isExpired`.
+   */
   override leads(shard: number): boolean {
     return this.spaces[shard].fieldExpiries.firstExpiry(this.db) <= this.nowMs && refuse();
   }

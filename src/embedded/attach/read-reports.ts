@@ -1,9 +1,10 @@
 /**
- * Tells the server about the reads that an attached thread has run itself: their numbers for INFO, and the keys, so that eviction by LRU or LFU
- * does not take them for unused.
+ * Tells the server about the reads that an attached thread has run itself: their numbers for INFO, and the keys, so
+ * that eviction by LRU or LFU does not take them for unused.
  *
- * The first read after a collection wakes the server, which collects again COLLECT_MS later. Touches that do not fit into the ring until then are
- * dropped. So the server gets a sample, and its work for a thread has a bound however fast that thread reads.
+ * The first read after a collection wakes the server, which collects again COLLECT_MS later. Touches that do not fit
+ * into the ring until then are dropped. So the server gets a sample, and its work for a thread has a bound however fast
+ * that thread reads.
  *
  *   a touch:  Int32 database | Int32 hash | the key          the kind of the message is the shard
  */
@@ -86,7 +87,10 @@ export class ReadCollector {
     this.timer.unref();
   }
 
-  /** Collects without the timer, which cannot fire while the program calls `server.db` in a loop, and perhaps evicts keys. */
+  /**
+   * Collects without the timer, which cannot fire while the program calls `server.db` in a loop, and perhaps evicts
+   * keys.
+   */
   collectIfDue(): void {
     if (Atomics.load(this.words, HAS_REPORT) === 0) return;
     if (this.worker.host.clock.uptimeMs() >= this.collectedMs + COLLECT_MS) this.collect();

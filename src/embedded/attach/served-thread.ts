@@ -1,4 +1,7 @@
-/** The server's end of the link to one attached thread. Each channel is an ordinary connection, so all rules for clients apply to it. */
+/**
+ * The server's end of the link to one attached thread. Each channel is an ordinary connection, so all rules for clients
+ * apply to it.
+ */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
@@ -18,7 +21,10 @@ export class ServedThread {
   private readonly name: string;
   private readonly channels: Channels;
   private readonly bell: { ring(): void };
-  /** The latest requests, all of one connection. They run as one batch, which shares a write to the journal and a wake-up of the thread. */
+  /**
+   * The latest requests, all of one connection. They run as one batch, which shares a write to the journal and a
+   * wake-up of the thread.
+   */
   private gathered: Buffer[] = [];
   private gatheredFor: Connection | null = null;
 

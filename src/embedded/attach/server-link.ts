@@ -8,7 +8,10 @@ import { skeinError } from '../errors.ts';
 import { type Channel, type ChannelListener, Channels } from './channels.ts';
 import { type Admission, CONTROL, markClosed, SLOT } from './link-memory.ts';
 
-/** A waiting call checks this often whether the server's thread still exists. That is no timeout: a slow server is waited for. */
+/**
+ * A waiting call checks this often whether the server's thread still exists. That is no timeout: a slow server is
+ * waited for.
+ */
 const PROBE_MS = 200;
 
 /** Returns a new error with the code SKEIN_SERVER_CLOSED. */
@@ -80,7 +83,10 @@ export class ServerLink {
     });
   }
 
-  /** Keeps the thread alive until the returned function is called, which may be done more than once. Waiting for a doorbell does not. */
+  /**
+   * Keeps the thread alive until the returned function is called, which may be done more than once. Waiting for a
+   * doorbell does not.
+   */
   hold(): () => void {
     if (this.holds++ === 0) this.lifeline.ref();
     let isHeld = true;

@@ -1,6 +1,6 @@
 /**
- * The watcher: a small thread that learns of the death of attached threads, and lowers their flags. The server's thread cannot do that, because
- * it may be the one that waits for the flag.
+ * The watcher: a small thread that learns of the death of attached threads, and lowers their flags. The server's thread
+ * cannot do that, because it may be the one that waits for the flag.
  *
  *   attached thread ── one end of a MessageChannel ──► watcher ── came ──► server
  *                   ◄────────────── answer ───────────         ◄─ answer ──

@@ -4,7 +4,9 @@ import { FLAG } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
 import { skeinError } from '../errors.ts';
 
-/** Commands that concern other connections, or none. The rest of their group changes or shows the state of the caller's. */
+/**
+ * Commands that concern other connections, or none. The rest of their group changes or shows the state of the caller's.
+ */
 const STATELESS = /^(ping|echo|client\|(list|kill|pause|unpause|unblock|help))$/;
 /** After these commands a connection carries something else than replies, or follows other rules. */
 const TAKES_CONNECTION = /^(monitor|p?sync|replconf|asking|readonly|readwrite|script\|debug)$/;

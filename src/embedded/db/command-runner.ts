@@ -2,11 +2,11 @@
 import type { Request } from './request.ts';
 
 /**
- * Runs requests. The result is the reply to the request's last command, as a value (reply-values.ts); an error reply is thrown. A request
- * is used again when a method has returned, so whatever is needed later must be copied before.
+ * Runs requests. The result is the reply to the request's last command, as a value (reply-values.ts); an error reply is
+ * thrown. A request is used again when a method has returned, so whatever is needed later must be copied before.
  *
- * Commands that change the state of a connection never arrive here, except WATCH, UNWATCH and whole transactions. `run` gets no command that
- * always waits (command-forms.ts). So all callers can share one connection.
+ * Commands that change the state of a connection never arrive here, except WATCH, UNWATCH and whole transactions. `run`
+ * gets no command that always waits (command-forms.ts). So all callers can share one connection.
  */
 export interface CommandRunner {
   /** Runs the request now. If its reply would have to wait, throws `mustWait(…)` before anything has changed. */

@@ -1,6 +1,6 @@
 /**
- * Writes the types of the methods from the command table: `npx node src/embedded/db/command-types.ts > src/embedded/db/db-commands.ts`.
- * A test checks that the committed file is up to date.
+ * Writes the types of the methods from the command table: `npx node src/embedded/db/command-types.ts >
+ * src/embedded/db/db-commands.ts`. A test checks that the committed file is up to date.
  */
 import { CORE_RESULTS } from '../../commands/command-results.ts';
 import { type CommandDocArgument, FLAG } from '../../engine/api/spec/spec.ts';
@@ -13,7 +13,10 @@ import type { Double, Form, Integer, List, Reply, Result, StreamEntry, Value } f
 `;
 const RESERVED = /^(function|default|new|in|delete|class)$/;
 
-/** Returns the type of the result for each parameter or option that changes it, and last for the rest, under the name `otherwise`. */
+/**
+ * Returns the type of the result for each parameter or option that changes it, and last for the rest, under the name
+ * `otherwise`.
+ */
 export function resultsOf({ command }: Signature): [condition: string, type: string][] {
   const result = command.spec.result ?? CORE_RESULTS.get(command.fullName) ?? 'Reply<S>';
   return typeof result === 'string' ? [['otherwise', result]] : Object.entries(result);
@@ -65,7 +68,10 @@ function uniqueName({ parameters }: Signature, argument: CommandDocArgument): st
   return parameters.some((parameter) => parameter.name === name) ? `${name}2` : name;
 }
 
-/** Returns the lists of parameters with which the result has the type for `condition`. `earlier` are the conditions that have precedence. */
+/**
+ * Returns the lists of parameters with which the result has the type for `condition`. `earlier` are the conditions that
+ * have precedence.
+ */
 function parameterLists(signature: Signature, condition: string, earlier: readonly string[]): string[] {
   const { parameters, options } = signature;
   const isByOption = options.has(condition);
@@ -103,7 +109,10 @@ function optionsType(signature: Signature): string {
   return fields.length === 0 ? '' : `export type ${optionsName(signature)} = { ${fields.join('; ')} };\n`;
 }
 
-/** Returns a method's overloads. They share a line, and each has the comment, because editors show that of the overload in use. */
+/**
+ * Returns a method's overloads. They share a line, and each has the comment, because editors show that of the overload
+ * in use.
+ */
 function methodType(signature: Signature): string {
   const { spec, fullName } = signature.command;
   const deprecation = spec.replacedBy === undefined ? '' : ` @deprecated Use ${spec.replacedBy}.`;

@@ -1,6 +1,6 @@
 /**
- * The connections behind `db.async`. Requests for one database share a connection, and run in the order of the calls. A request that may block or
- * be aborted gets a connection to itself, so that it holds up no other.
+ * The connections behind `db.async`. Requests for one database share a connection, and run in the order of the calls. A
+ * request that may block or be aborted gets a connection to itself, so that it holds up no other.
  */
 import { blocks } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection } from './command-runner.ts';

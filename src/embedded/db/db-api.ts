@@ -23,7 +23,10 @@ export type Reply<S = string> =
 /** A stream's entry: its id, and its fields and values in turn. */
 export type StreamEntry<S = string> = [id: S, fields: S[]];
 
-/** How a method gives its result: at once, as a promise, or as an element of a transaction that has the results `Done` so far. */
+/**
+ * How a method gives its result: at once, as a promise, or as an element of a transaction that has the results `Done`
+ * so far.
+ */
 export type Form = 'now' | 'promise' | { done: unknown[]; exec: 'now' | 'promise'; aborted: unknown };
 export type Result<S, F extends Form, T> = F extends { done: infer Done extends unknown[] }
   ? F extends { exec: infer Exec extends 'now' | 'promise'; aborted: infer Aborted }
@@ -41,8 +44,9 @@ export interface IteratorOptions {
 }
 
 /**
- * The data of a server, with a synchronous method for each command. An error reply is thrown as an Error whose `code` is Redis's, such as
- * `WRONGTYPE`. A call whose reply would have to wait throws `SKEIN_MUST_WAIT` and changes nothing: use `async` for it.
+ * The data of a server, with a synchronous method for each command. An error reply is thrown as an Error whose `code`
+ * is Redis's, such as `WRONGTYPE`. A call whose reply would have to wait throws `SKEIN_MUST_WAIT` and changes nothing:
+ * use `async` for it.
  */
 export interface Db<S = string> extends Commands<S, 'now'> {
   /** The same database, with Buffers in place of the strings in its results. */
@@ -56,7 +60,10 @@ export interface Db<S = string> extends Commands<S, 'now'> {
   call(words: readonly Value[]): Reply<S>;
   /** Begins a transaction: `multi().incr('a').get('b').exec()`. */
   multi(): Transaction<S, 'now'>;
-  /** Calls `body` with a transaction whose `exec` returns null if one of the keys has changed since now. Returns what `body` returns. */
+  /**
+   * Calls `body` with a transaction whose `exec` returns null if one of the keys has changed since now. Returns what
+   * `body` returns.
+   */
   watch<T>(keys: List<Value>, body: (transaction: Transaction<S, 'now', [], null>) => T): T;
   /** Yields the keys. As with SCAN, one may come twice. */
   scanIterator(options?: IteratorOptions & { type?: string }): IterableIterator<S>;
@@ -69,7 +76,10 @@ export interface Db<S = string> extends Commands<S, 'now'> {
 export interface AsyncDb<S = string> extends Commands<S, 'promise'>, BlockingCommands<S, 'promise'> {
   readonly buffers: AsyncDb<Buffer>;
   select(db: number): AsyncDb<S>;
-  /** Returns a database whose calls and subscriptions end with the signal's reason when it aborts. A command that still waits does not run. */
+  /**
+   * Returns a database whose calls and subscriptions end with the signal's reason when it aborts. A command that still
+   * waits does not run.
+   */
   withSignal(signal: AbortSignal): AsyncDb<S>;
   call(name: string, ...words: Value[]): Promise<Reply<S>>;
   call(words: readonly Value[]): Promise<Reply<S>>;
@@ -94,7 +104,10 @@ export interface Transaction<
 > extends Commands<S, { done: Done; exec: Exec; aborted: Aborted }> {
   call(name: string, ...words: Value[]): Transaction<S, Exec, [...Done, Reply<S>], Aborted>;
   call(words: readonly Value[]): Transaction<S, Exec, [...Done, Reply<S>], Aborted>;
-  /** Returns the result of each command. If one fails the others still run, and its error is thrown with all results as `results`. */
+  /**
+   * Returns the result of each command. If one fails the others still run, and its error is thrown with all results as
+   * `results`.
+   */
   exec(): Result<S, Exec, (Done extends [] ? Reply<S>[] : Done) | Aborted>;
 }
 
@@ -105,7 +118,10 @@ export interface Message<S = string> {
   pattern?: S;
 }
 
-/** Messages, for `for await`. Leaving the loop ends the subscription. The loop throws if the server ends it, or if 32 MiB are unread. */
+/**
+ * Messages, for `for await`. Leaving the loop ends the subscription. The loop throws if the server ends it, or if 32
+ * MiB are unread.
+ */
 export interface Subscription<S = string> extends AsyncIterable<Message<S>>, Disposable {
   close(): void;
 }

@@ -49,12 +49,14 @@ export class DbConnection implements LeasedConnection {
   private receiver: PushReceiver | null = null;
   private pushesAsBuffers = false;
   private readonly db: number;
-  /** It is not null until SELECT has succeeded. A request that was sent earlier would run in database 0 if SELECT fails. */
+  /**
+   * It is not null until SELECT has succeeded. A request that was sent earlier would run in database 0 if SELECT fails.
+   */
   private selected: Promise<unknown> | null = null;
 
   /**
-   * All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves unanswered. `hello` is the
-   * first command, which must choose RESP3 and, if the server needs that, log in.
+   * All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves
+   * unanswered. `hello` is the first command, which must choose RESP3 and, if the server needs that, log in.
    */
   constructor(stream: ByteStream, db: number, closedError: () => Error, hello: Buffer = HELLO) {
     this.stream = stream;

@@ -1,6 +1,6 @@
 /**
- * Runs requests on the thread of the server. It is a client like any other, with a connection, but its commands go straight to the dispatcher
- * and its replies are read where they are written.
+ * Runs requests on the thread of the server. It is a client like any other, with a connection, but its commands go
+ * straight to the dispatcher and its replies are read where they are written.
  *
  *   run ──► would it wait for long? refuse ──► Dispatcher ──► write the journal ──► reply buffer ──► value
  *                                                  │ parked            │ not written or synced yet
@@ -209,8 +209,8 @@ export class LocalRunner implements CommandRunner {
   }
 
   /**
-   * Returns true if the reply is at the end of the reply buffer and may be used. Otherwise `awaitReply` gets it. `single` is the command, unless it
-   * is unknown or part of a transaction.
+   * Returns true if the reply is at the end of the reply buffer and may be used. Otherwise `awaitReply` gets it.
+   * `single` is the command, unless it is unknown or part of a transaction.
    */
   private dispatch(session: Session, single: Command | null, args: Args): boolean {
     const { dispatcher, reply, executor } = this.worker;
@@ -350,7 +350,10 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Ends the server for an error of its own, as the event loop would (embedded-host.ts). Returns the error for the caller. */
+  /**
+   * Ends the server for an error of its own, as the event loop would (embedded-host.ts). Returns the error for the
+   * caller.
+   */
   private failure(error: unknown): Error {
     this.host.fail(error);
     return skeinError('SKEIN_SERVER_FAILED', 'The server has failed; server.closed has the cause', { cause: error });

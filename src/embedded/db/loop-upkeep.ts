@@ -1,6 +1,6 @@
 /**
- * Keeps a server going while the program makes synchronous calls and does not return to the event loop: the clock advances, keys expire,
- * and subscribers and replicas get their output.
+ * Keeps a server going while the program makes synchronous calls and does not return to the event loop: the clock
+ * advances, keys expire, and subscribers and replicas get their output.
  */
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
@@ -28,12 +28,18 @@ export class LoopUpkeep {
     this.wallMs = worker.host.clock.wallMs;
   }
 
-  /** Returns true if `run` must be called before the next command. All calls of one millisecond share that work, unless a setting changes. */
+  /**
+   * Returns true if `run` must be called before the next command. All calls of one millisecond share that work, unless
+   * a setting changes.
+   */
   isDue(): boolean {
     return this.wallMs() !== this.lastWallMs || --this.callsLeft < 0 || this.worker.settings.needsRefresh;
   }
 
-  /** Brings the thread's times and settings up to date, and does the event loop's work if that has had no turn for a while. */
+  /**
+   * Brings the thread's times and settings up to date, and does the event loop's work if that has had no turn for a
+   * while.
+   */
   run(): void {
     const { worker } = this;
     this.monotonicMs = worker.readClock();

@@ -8,7 +8,10 @@ type Options = Record<string, unknown>;
 
 const NO_OPTIONS: Options = Object.freeze({});
 
-/** Returns the words, with the command's name. Throws SKEIN_INVALID_ARGUMENT if the arguments do not fit; the server checks the rest. */
+/**
+ * Returns the words, with the command's name. Throws SKEIN_INVALID_ARGUMENT if the arguments do not fit; the server
+ * checks the rest.
+ */
 export function wordsOf(signature: Signature, given: readonly unknown[]): unknown[] {
   const { values, options } = splitArguments(signature, given);
   const words: unknown[] = [];

@@ -1,8 +1,10 @@
 /**
- * The short way for a command that nobody else has to hear of: it has one key, and there is no journal, monitor, subscriber of events,
- * watch or blocked client, and for a write no replica. That is the usual call of a cache or an embedded replica.
+ * The short way for a command that nobody else has to hear of: it has one key, and there is no journal, monitor,
+ * subscriber of events, watch or blocked client, and for a write no replica. That is the usual call of a cache or an
+ * embedded replica.
  *
- * Invariant: a command that could be refused, have to wait, or have to be reported to a client goes to the dispatcher, before anything has changed.
+ * Invariant: a command that could be refused, have to wait, or have to be reported to a client goes to the dispatcher,
+ * before anything has changed.
  */
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { Command } from '../../engine/api/command.ts';
@@ -73,8 +75,9 @@ export class QuietCommands {
   }
 
   /**
-   * Answers GET without its handler: the string is made from the shard's memory, so no reply is written and parsed. Returns undefined if the
-   * handler has to run, because the call is timed, or the value has expired, is long, or is no string.
+   * Answers GET without its handler: the string is made from the shard's memory, so no reply is written and parsed.
+   * Returns undefined if the handler has to run, because the call is timed, or the value has expired, is long, or is no
+   * string.
    */
   get(session: Session, args: Args): string | null | undefined {
     const { getCommand, worker } = this;
@@ -125,7 +128,10 @@ export class QuietCommands {
     return --this.untimedCalls[command.id];
   }
 
-  /** Returns true if the context's operation has nothing to report, and need not wait for a journal, a replica or the clock. */
+  /**
+   * Returns true if the context's operation has nothing to report, and need not wait for a journal, a replica or the
+   * clock.
+   */
   private isQuiet(command: Command): boolean {
     const { ctx, isAhead } = this.executor;
     return ctx.listening === 0 && !(command.isWrite && ctx.records.isStreaming) && !this.journal.enabled && !isAhead;

@@ -24,7 +24,9 @@ const FORMAT_BYTES = 4;
 const KEPT_NAMES = 256;
 const KEPT_NAME_BYTES = 32;
 
-/** What `toString` calls after it has checked its arguments, which takes half as long again. Bun and Deno have it, too. */
+/**
+ * What `toString` calls after it has checked its arguments, which takes half as long again. Bun and Deno have it, too.
+ */
 interface Utf8Slices {
   utf8Slice(start: number, end: number): string;
 }
@@ -32,10 +34,15 @@ interface Utf8Slices {
 /** Recent keys of maps, by a hash of their bytes. The hashes of a program mostly have the same fields. */
 const names = new Array<string>(KEPT_NAMES).fill('');
 
-/** The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread. */
+/**
+ * The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread.
+ */
 let pos = 0;
 
-/** Returns the whole reply at `start` as a value, or throws it if it is an error. Errors inside of it, as EXEC has them, are elements. */
+/**
+ * Returns the whole reply at `start` as a value, or throws it if it is an error. Errors inside of it, as EXEC has them,
+ * are elements.
+ */
 export function replyValue(buf: Buffer, start: number, wantsBuffers: boolean): unknown {
   pos = start;
   const value = readValue(buf, wantsBuffers);
@@ -155,7 +162,10 @@ function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
   return object;
 }
 
-/** Reads the key of a map. A property with a new string as its name is much slower to set than one with a string that has been a name before. */
+/**
+ * Reads the key of a map. A property with a new string as its name is much slower to set than one with a string that
+ * has been a name before.
+ */
 function readName(buf: Buffer): string {
   if (buf[pos] !== DOLLAR) return String(readValue(buf, false));
   pos++;

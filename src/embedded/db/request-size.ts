@@ -1,4 +1,7 @@
-/** The limits that the parser applies to clients. It would close the connection, and with it fail the calls of others that share it. */
+/**
+ * The limits that the parser applies to clients. It would close the connection, and with it fail the calls of others
+ * that share it.
+ */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { skeinError } from '../errors.ts';

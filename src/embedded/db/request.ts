@@ -1,4 +1,7 @@
-/** Encodes JavaScript values as commands: RESP frames, and for the last one the ranges of its arguments, so that nobody has to parse it. */
+/**
+ * Encodes JavaScript values as commands: RESP frames, and for the last one the ranges of its arguments, so that nobody
+ * has to parse it.
+ */
 
 import { isUint8Array } from 'node:util/types';
 import type { Command } from '../../engine/api/command.ts';
@@ -90,7 +93,10 @@ export class Request {
     for (let i = 0; i < words.length; i++) this.add(words[i]);
   }
 
-  /** Appends a word: a string as UTF-8, a number or BigInt in decimal, or bytes. Throws SKEIN_INVALID_ARGUMENT for anything else. */
+  /**
+   * Appends a word: a string as UTF-8, a number or BigInt in decimal, or bytes. Throws SKEIN_INVALID_ARGUMENT for
+   * anything else.
+   */
   add(word: unknown): void {
     if (typeof word !== 'string') this.addOther(word);
     else if (word.length > LOOP_CHARACTERS || !this.addAscii(word)) this.addText(word);
@@ -201,7 +207,10 @@ function numberText(number: number | bigint): string {
 
 let spare: Request | null = null;
 
-/** Returns a request that nobody else uses: a getter of an argument may call the database while another command is encoded. */
+/**
+ * Returns a request that nobody else uses: a getter of an argument may call the database while another command is
+ * encoded.
+ */
 export function takeRequest(): Request {
   const request = spare ?? new Request();
   spare = null;
@@ -213,7 +222,9 @@ export function releaseRequest(request: Request): void {
   if (request.isReusable) spare = request;
 }
 
-/** Names the type of something that is no word, with the remedy for the two that are tried most: vectors and documents. */
+/**
+ * Names the type of something that is no word, with the remedy for the two that are tried most: vectors and documents.
+ */
 function described(value: unknown): string {
   if (value === null) return 'null';
   if (ArrayBuffer.isView(value)) return 'another typed array. Pass Buffer.from(v.buffer, v.byteOffset, v.byteLength)';

@@ -22,7 +22,9 @@ export class Scan {
     return [...this.head, this.cursor, ...this.tail];
   }
 
-  /** Takes the reply to `words`. Returns its keys or members, or its pairs of field and value, or of member and score. */
+  /**
+   * Takes the reply to `words`. Returns its keys or members, or its pairs of field and value, or of member and score.
+   */
   take(reply: unknown): unknown[] {
     const [cursor, found] = reply as [unknown, unknown[]];
     const [name] = this.head;

@@ -1,11 +1,11 @@
 /**
- * Derives the parameters of a method from the description of a command's arguments. Both the methods (method-words.ts) and their types
- * (command-types.ts) follow the result.
+ * Derives the parameters of a method from the description of a command's arguments. Both the methods (method-words.ts)
+ * and their types (command-types.ts) follow the result.
  *
  *   ZADD key [NX|XX] [CH] score member [score member …]   ►   zadd(key, data, { nx, xx, ch })
  *
- * Arguments without a word of their own are parameters, in their order. The others are options, named by their word in lower case. Numbers of
- * elements, such as `numkeys`, are computed.
+ * Arguments without a word of their own are parameters, in their order. The others are options, named by their word in
+ * lower case. Numbers of elements, such as `numkeys`, are computed.
  */
 import type { Command } from '../../engine/api/command.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
@@ -115,13 +115,18 @@ export function isCount({ name, type }: CommandDocArgument, next: CommandDocArgu
   return type === 'integer' && /^(num|count$|nargs$)/.test(name) && next?.multiple === true;
 }
 
-/** Returns true for a block whose number of words varies, such as a field of FT.CREATE. A method takes its words as they are. */
+/**
+ * Returns true for a block whose number of words varies, such as a field of FT.CREATE. A method takes its words as they
+ * are.
+ */
 export function isOpenBlock({ type, arguments: inner }: CommandDocArgument): boolean {
   if (type !== 'block' || isCount(inner![0], inner![1])) return false;
   return inner!.some(({ optional, multiple }) => optional === true || multiple === true);
 }
 
-/** Returns which element of a repeated pair is the name if the pairs are given as an object, or -1 if they cannot be. */
+/**
+ * Returns which element of a repeated pair is the name if the pairs are given as an object, or -1 if they cannot be.
+ */
 export function nameInPair(argument: CommandDocArgument): number {
   const { type, arguments: inner } = argument;
   if (type !== 'block' || inner!.length !== 2 || isOpenBlock(argument)) return -1;

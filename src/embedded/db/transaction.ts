@@ -67,7 +67,9 @@ export function callWords(given: unknown[]): unknown[] {
   return words;
 }
 
-/** Returns the reply of EXEC. If a command has failed, throws its error with all `results`, because the others have run. */
+/**
+ * Returns the reply of EXEC. If a command has failed, throws its error with all `results`, because the others have run.
+ */
 export function checkedResults(results: unknown): unknown {
   const failure = (results as unknown[] | null)?.find(isNativeError);
   if (failure === undefined) return results;

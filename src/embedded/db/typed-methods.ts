@@ -1,4 +1,7 @@
-/** The base of all objects that have a method for each command: the synchronous form, the form with promises, and transactions. */
+/**
+ * The base of all objects that have a method for each command: the synchronous form, the form with promises, and
+ * transactions.
+ */
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';

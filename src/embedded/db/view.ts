@@ -30,7 +30,10 @@ export function addressed(request: Request, view: View): Request {
   return request;
 }
 
-/** Encodes one command. Without `known` it is looked up, and refused if it concerns the connection. See `releaseRequest`. */
+/**
+ * Encodes one command. Without `known` it is looked up, and refused if it concerns the connection. See
+ * `releaseRequest`.
+ */
 export function requestOf(view: View, words: readonly unknown[], known?: Command): Request {
   const request = takeRequest();
   request.clear();

@@ -3,7 +3,10 @@ import { type ClusterOptions, Redis as RealRedis, type RedisOptions } from 'iore
 export { Command, Pipeline, ReplyError, ScanStream } from 'ioredis';
 
 export interface MockOptions extends RedisOptions {
-  /** Keys to begin with. An array is a list, a Set is a set, a Map of `{ score }` is a sorted set, and any other object is a hash. */
+  /**
+   * Keys to begin with. An array is a list, a Set is a set, a Map of `{ score }` is a sorted set, and any other object
+   * is a hash.
+   */
   data?: Record<string, unknown>;
   /** The setting notify-keyspace-events. */
   notifyKeyspaceEvents?: string;

@@ -12,6 +12,7 @@ export const ScanStream = defaultOf(scanStreamModule);
 export const { ReplyError } = errors;
 export { ClusterMock as Cluster, RedisMock as Redis, RedisMock as default };
 
-// `require('ioredis')` is the class, with the exports as its properties. Those that it inherits would lead to real clients.
+// `require('ioredis')` is the class, with the exports as its properties. Those that it inherits would lead to real
+// clients.
 const named = { default: RedisMock, Redis: RedisMock, Cluster: ClusterMock, Command, Pipeline, ScanStream, ReplyError };
 Object.defineProperties(RedisMock, Object.getOwnPropertyDescriptors(named));

@@ -59,7 +59,9 @@ export class Forwarder {
 
   // ---- calls
 
-  /** Runs a request on the master, and resolves with its reply once its changes are here. `own` is a result of `lease`. */
+  /**
+   * Runs a request on the master, and resolves with its reply once its changes are here. `own` is a result of `lease`.
+   */
   forward(request: ForwardedRequest, signal?: AbortSignal, own?: Lease): Promise<unknown> {
     const call = this.counted(request.bytes, async () => {
       signal?.throwIfAborted();
@@ -131,7 +133,8 @@ export class Forwarder {
   /** Resolves when the writes before this answer of the master are here. */
   private async arrival(answer: Promise<MasterPosition>): Promise<void> {
     const position = await answer;
-    // A replica that takes writes passes them on to nobody. A follower in a Raft group, which has no id, has passed them to its leader.
+    // A replica that takes writes passes them on to nobody. A follower in a Raft group, which has no id, has passed
+    // them to its leader.
     if (position.follows !== null && position.id !== '') throw historyChanged();
     await this.reach(position, this.link.timeoutMs);
   }
@@ -219,7 +222,8 @@ export class Forwarder {
   private isUsable({ master, ups, connection }: Opened): boolean {
     if (master !== this.link.master || connection === null) return false;
     if (connection === undefined) return true;
-    // After a new link the address may lead to another server. A busy connection stays, so that the writes keep their order.
+    // After a new link the address may lead to another server. A busy connection stays, so that the writes keep their
+    // order.
     return !connection.isClosed && connection.isMaster && (ups === this.link.news.events.ups || !connection.isIdle);
   }
 

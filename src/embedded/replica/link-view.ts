@@ -1,4 +1,7 @@
-/** A replica's link as one thread of the program sees it: its state, and the waits for its progress. It only reads the server's memory. */
+/**
+ * A replica's link as one thread of the program sees it: its state, and the waits for its progress. It only reads the
+ * server's memory.
+ */
 import { type SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import type { LinkNews } from '../../storage/backlog/link-news.ts';
 import { LinkState } from '../../storage/backlog/link-state.ts';
@@ -95,7 +98,10 @@ export class LinkView {
     return master;
   }
 
-  /** Resolves when `isDone` returns true, or with false after `ms`. It asks whenever the link has made progress. Rejects like `checkedMaster`. */
+  /**
+   * Resolves when `isDone` returns true, or with false after `ms`. It asks whenever the link has made progress. Rejects
+   * like `checkedMaster`.
+   */
   async until(isDone: () => boolean, ms: number, signal?: AbortSignal): Promise<boolean> {
     if (isDone()) return true;
     let isLate = false;
@@ -121,9 +127,9 @@ export class LinkView {
   }
 
   /**
-   * Resolves when the master's data is here. A master that denies access or cannot be reached is reported at once. Other failures, such as that of
-   * a master that still loads its data, are tried again until the timeout, and at least once: a very large key needs a second sync.
-   * A sync that makes progress may take any time.
+   * Resolves when the master's data is here. A master that denies access or cannot be reached is reported at once.
+   * Other failures, such as that of a master that still loads its data, are tried again until the timeout, and at least
+   * once: a very large key needs a second sync. A sync that makes progress may take any time.
    */
   async firstSync(): Promise<void> {
     const { news, timeoutMs } = this;
@@ -137,7 +143,8 @@ export class LinkView {
     };
     for (let inputMs = 0; !(await this.until(isDecided, timeoutMs)); inputMs = this.state.stats().inputMs) {
       isRetrying = false;
-      // During a sync the link notices a silent master itself (repl-timeout), and the load of what has come needs no input.
+      // During a sync the link notices a silent master itself (repl-timeout), and the load of what has come needs no
+      // input.
       if (this.name !== 'syncing' && this.state.stats().inputMs === inputMs)
         throw this.lastError ?? connectionError(this.master, `it has not answered for ${timeoutMs} ms`);
     }

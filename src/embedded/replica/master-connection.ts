@@ -1,7 +1,8 @@
 /**
  * A client's connection to the master, with the replica's credentials and TLS settings.
  *
- * Invariant: nothing of the program is sent before the server has accepted the login and the database, and has said that it is a master.
+ * Invariant: nothing of the program is sent before the server has accepted the login and the database, and has said
+ * that it is a master.
  */
 import type net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -34,8 +35,8 @@ export function connectionError(master: string, reason: string): CodedError {
 }
 
 /**
- * Connects to `first` (`host port`), or to its master if it is a replica. Rejects with the errors of `connectionError`, with SKEIN_NOT_MASTER, or
- * with the reply to SELECT.
+ * Connects to `first` (`host port`), or to its master if it is a replica. Rejects with the errors of `connectionError`,
+ * with SKEIN_NOT_MASTER, or with the reply to SELECT.
  */
 export async function connectToMaster(access: MasterAccess, first: string, db: number): Promise<MasterConnection> {
   const notMaster = (reason: string): CodedError =>
@@ -43,7 +44,8 @@ export async function connectToMaster(access: MasterAccess, first: string, db: n
   let followedId = '';
   for (let address = first, hops = 0; hops <= MAX_HOPS && !address.startsWith('? '); hops++) {
     const { connection, position } = await connectTo(access, address, db);
-    // The replica's address for its master, such as 127.0.0.1, may lead to another server from here. A follower in a Raft group has no id.
+    // The replica's address for its master, such as 127.0.0.1, may lead to another server from here. A follower in a
+    // Raft group has no id.
     const isStranger = followedId !== '' && followedId !== position.id && followedId !== position.previousId;
     if (position.follows === null && !isStranger) return connection;
     connection.close();
@@ -100,7 +102,9 @@ export class MasterConnection {
     return this.unanswered === 0;
   }
 
-  /** Resolves with the reply. If it rejects and `isClosed` is true, no reply has come. An abort closes the connection. */
+  /**
+   * Resolves with the reply. If it rejects and `isClosed` is true, no reply has come. An abort closes the connection.
+   */
   send(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
     if (this.unanswered++ === 0) this.socket.ref();
     return this.connection.runAsync(request, signal).finally(() => {
@@ -112,8 +116,8 @@ export class MasterConnection {
   }
 
   /**
-   * Asks for the master's position behind all requests of this turn of the event loop, which then share one write and one answer. If that answer
-   * does not come in time, the connection is closed, and so these requests fail, too.
+   * Asks for the master's position behind all requests of this turn of the event loop, which then share one write and
+   * one answer. If that answer does not come in time, the connection is closed, and so these requests fail, too.
    */
   position(): Promise<MasterPosition> {
     if (this.nextPosition !== null) return this.nextPosition;

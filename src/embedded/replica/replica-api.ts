@@ -1,20 +1,31 @@
 /** The types of an embedded replica. The package ships them, with all that this file imports. */
 
 export interface ReplicaOptions {
-  /** With false, `createServer()` resolves at once, and reads throw SKEIN_NOT_SYNCED until the master's data is here. Default: true. */
+  /**
+   * With false, `createServer()` resolves at once, and reads throw SKEIN_NOT_SYNCED until the master's data is here.
+   * Default: true.
+   */
   waitForSync?: boolean;
-  /** The max wait in ms for a connection to the master, for its reply, and for a write to arrive here. Default: 10000. */
+  /**
+   * The max wait in ms for a connection to the master, for its reply, and for a write to arrive here. Default: 10000.
+   */
   timeout?: number;
 }
 
 export interface ReplicaStatus {
-  /** `stopped`: a write of the master cannot be applied here. `none`: after REPLICAOF NO ONE, and after the server's end. */
+  /**
+   * `stopped`: a write of the master cannot be applied here. `none`: after REPLICAOF NO ONE, and after the server's
+   * end.
+   */
   link: 'up' | 'connecting' | 'syncing' | 'down' | 'stopped' | 'none';
   /** `host:port`, or null without a master. */
   master: string | null;
   /** False while there is no copy of the master's data, so that reads throw SKEIN_NOT_SYNCED. */
   hasData: boolean;
-  /** The history that the copy follows, and the bytes of it that have been applied. The id is null before the first sync. */
+  /**
+   * The history that the copy follows, and the bytes of it that have been applied. The id is null before the first
+   * sync.
+   */
   replicationId: string | null;
   offset: number;
   /** The ms since the master's last byte, or null before its first. An idle master sends a PING every ten seconds. */
@@ -41,11 +52,15 @@ export interface CatchUpOptions {
 export interface SkeinReplica {
   status(): ReplicaStatus;
   /**
-   * Resolves when `db` shows every write that the master had confirmed to any client before this call. Rejects with SKEIN_REPLICA_BEHIND after
-   * the timeout, with SKEIN_HISTORY_CHANGED if a failover may have lost some of these writes, and with the error of the connection to the master.
+   * Resolves when `db` shows every write that the master had confirmed to any client before this call. Rejects with
+   * SKEIN_REPLICA_BEHIND after the timeout, with SKEIN_HISTORY_CHANGED if a failover may have lost some of these
+   * writes, and with the error of the connection to the master.
    */
   caughtUp(options?: CatchUpOptions): Promise<ReplicaLag>;
-  /** `up`: the copy follows the master. `down`: it has ceased to. `failure`: a connection has failed, also each new attempt. */
+  /**
+   * `up`: the copy follows the master. `down`: it has ceased to. `failure`: a connection has failed, also each new
+   * attempt.
+   */
   on(event: 'up' | 'down', listener: () => void): this;
   on(event: 'failure', listener: (error: Error & { code: string }) => void): this;
   once(event: 'up' | 'down', listener: () => void): this;

@@ -10,9 +10,15 @@ import { skeinError } from '../errors.ts';
 import type { ForwardedRequest, Forwarder, Lease } from './forwarder.ts';
 import type { LinkView } from './link-view.ts';
 
-/** EVALSHA runs on the master and EVALSHA_RO on the copy, and masters do not replicate their scripts. So these run on both. */
+/**
+ * EVALSHA runs on the master and EVALSHA_RO on the copy, and masters do not replicate their scripts. So these run on
+ * both.
+ */
 const ON_BOTH = new Set(['script|load', 'script|flush']);
-/** These change no key, but on the copy a message would reach only its own subscribers, and the scripts are not those of EVALSHA. */
+/**
+ * These change no key, but on the copy a message would reach only its own subscribers, and the scripts are not those of
+ * EVALSHA.
+ */
 const ON_MASTER = new Set(['publish', 'spublish', 'script|exists', ...ON_BOTH]);
 
 /**
@@ -54,8 +60,9 @@ export class ReplicaRunner implements CommandRunner {
   }
 
   /**
-   * Subscriptions are local, because the master's messages come through the link. WATCH and its transaction run on the master. Like a write, WATCH
-   * resolves when the copy has caught up, so a value that is read after it is either current or makes the transaction fail.
+   * Subscriptions are local, because the master's messages come through the link. WATCH and its transaction run on the
+   * master. Like a write, WATCH resolves when the copy has caught up, so a value that is read after it is either
+   * current or makes the transaction fail.
    */
   lease(db: number): LeasedConnection {
     if (this.link.master === '') return this.local.lease(db);

@@ -1,4 +1,7 @@
-/** `server.replica`, and all that the rest of src/embedded knows of replicas. Each thread that uses the server has an object of its own. */
+/**
+ * `server.replica`, and all that the rest of src/embedded knows of replicas. Each thread that uses the server has an
+ * object of its own.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import type { CommandRunner } from '../db/command-runner.ts';
 import { type CodedError, skeinError } from '../errors.ts';
@@ -15,7 +18,10 @@ export function runnerFor(replica: Replica | null, local: CommandRunner): Comman
   return replica?.around(local) ?? local;
 }
 
-/** Returns the replica of a server in another thread, or null if `memory` is null. `lifeline` closes when the server ends. */
+/**
+ * Returns the replica of a server in another thread, or null if `memory` is null. `lifeline` closes when the server
+ * ends.
+ */
 export function attachedReplica(
   memory: ReplicaMemory | null,
   clock: SharedClock,
@@ -27,7 +33,10 @@ export function attachedReplica(
   return replica;
 }
 
-/** Resolves when a server has its master's data, or has no master. Otherwise it closes the server, and rejects with the reason. */
+/**
+ * Resolves when a server has its master's data, or has no master. Otherwise it closes the server, and rejects with the
+ * reason.
+ */
 export async function awaitFirstSync(server: SkeinServer): Promise<void> {
   try {
     if (server.replica instanceof Replica) await server.replica.firstSync();

@@ -1,6 +1,7 @@
 /**
- * Commands and categories of Redis 8.8 and Valkey 9.1 that Skein lacks. A rule about them allows or denies nothing here, so it is kept as it
- * is, and their ACL files load. Any other unknown name is an error, because a misspelled `-flushall` would leave the command allowed.
+ * Commands and categories of Redis 8.8 and Valkey 9.1 that Skein lacks. A rule about them allows or denies nothing
+ * here, so it is kept as it is, and their ACL files load. Any other unknown name is an error, because a misspelled
+ * `-flushall` would leave the command allowed.
  */
 import type { CommandCatalog } from './command-catalog.ts';
 
@@ -12,7 +13,10 @@ const ABSENT: ReadonlySet<string> = new Set([
   'cluster|migration',
 ]);
 
-/** `name` is a rule in lower case without its sign: `arget`, `@array`. What a feature has added under such a name is not absent. */
+/**
+ * `name` is a rule in lower case without its sign: `arget`, `@array`. What a feature has added under such a name is not
+ * absent.
+ */
 export function isAbsent(name: string, catalog: CommandCatalog): boolean {
   return ABSENT.has(name) && (name.startsWith('@') ? catalog.inCategory(name.slice(1)) : catalog.find(name)) === null;
 }

@@ -3,7 +3,10 @@ import type { ListedUser, UserLine, Users } from './users.ts';
 
 const NOTHING_CHANGED = 'WARNING: ACL errors detected, no change to the previously active ACL rules was performed';
 
-/** Returns the users of a file, or all its errors as one text, as Redis does. `text` is a byte string (latin1). `path` is only used in errors. */
+/**
+ * Returns the users of a file, or all its errors as one text, as Redis does. `text` is a byte string (latin1). `path`
+ * is only used in errors.
+ */
 export function parseAclFile(text: string, path: string, users: Users): UserLine[] | string {
   const lines: UserLine[] = [];
   const names = new Set<string>();

@@ -91,7 +91,10 @@ export class AclLog {
     this.bytes = bufferOf(memory.slots);
   }
 
-  /** Records a refusal, or counts it in a recent entry that is like it. Keeps at most `maxEntries` (acllog-max-len) entries. */
+  /**
+   * Records a refusal, or counts it in a recent entry that is like it. Keeps at most `maxEntries` (acllog-max-len)
+   * entries.
+   */
   add(refusal: Refusal, nowMs: number, maxEntries: number): void {
     const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, CAPACITIES[i]));
     underWordLock(this.words, LOCK, () => {

@@ -13,14 +13,20 @@ export class DatabaseSet {
   private readonly numbers: ReadonlySet<number> | null;
   private readonly count: number;
 
-  /** `count` is the number of databases that the server has. `numbers` may name others, too. Without it, all are allowed. */
+  /**
+   * `count` is the number of databases that the server has. `numbers` may name others, too. Without it, all are
+   * allowed.
+   */
   constructor(count: number, numbers: readonly number[] | null = null) {
     this.count = count;
     this.numbers = numbers === null ? null : new Set(numbers.toSorted((a, b) => a - b));
     this.isComplete = this.numbers === null || [...this.numbers].filter((db) => db < count).length === count;
   }
 
-  /** Returns the set that a rule puts in the place of this one, or null if it is another kind of rule. Throws AclRuleError. */
+  /**
+   * Returns the set that a rule puts in the place of this one, or null if it is another kind of rule. Throws
+   * AclRuleError.
+   */
   after(lowerCaseRule: string): DatabaseSet | null {
     if (lowerCaseRule === 'alldbs') return new DatabaseSet(this.count);
     if (lowerCaseRule === 'resetdbs') return new DatabaseSet(this.count, []);
@@ -28,7 +34,10 @@ export class DatabaseSet {
     return new DatabaseSet(this.count, lowerCaseRule.slice(PREFIX.length).split(',').map(parseDatabase));
   }
 
-  /** Returns true if `db` is a database of this server that is not allowed. Any other number, and NaN, gets the error of its command. */
+  /**
+   * Returns true if `db` is a database of this server that is not allowed. Any other number, and NaN, gets the error of
+   * its command.
+   */
   refuses(db: number): boolean {
     return this.numbers !== null && db >= 0 && db < this.count && !this.numbers.has(db);
   }

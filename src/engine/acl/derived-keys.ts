@@ -1,6 +1,6 @@
 /**
- * Rights on the keys that the server writes by itself (src/storage/keyspace/own-keys.ts). Their names say nothing about who may see their content,
- * so a pattern that happens to match a name must not grant access.
+ * Rights on the keys that the server writes by itself (src/storage/keyspace/own-keys.ts). Their names say nothing about
+ * who may see their content, so a pattern that happens to match a name must not grant access.
  *
  *   history of a key                    has the rights of that key
  *   reply of CLIENT ONCE, slot marker   can concern any key, so it needs a pattern for all keys, and all databases

@@ -1,4 +1,7 @@
-/** A pattern for keys or channels. Those with one '*', at their beginning or end, are compared as text, others by globMatch. */
+/**
+ * A pattern for keys or channels. Those with one '*', at their beginning or end, are compared as text, others by
+ * globMatch.
+ */
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 
 const STAR = '*';

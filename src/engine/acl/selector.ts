@@ -1,8 +1,9 @@
 /**
- * A set of permissions: which commands, keys, channels and databases. Each user has one, and may have more. A user may run a command if one of the
- * selectors allows all of it.
+ * A set of permissions: which commands, keys, channels and databases. Each user has one, and may have more. A user may
+ * run a command if one of the selectors allows all of it.
  *
- * The command rules are kept in order, because later rules override earlier ones: so `text` describes the selector without loss.
+ * The command rules are kept in order, because later rules override earlier ones: so `text` describes the selector
+ * without loss.
  */
 import { isAbsent } from './absent-commands.ts';
 import type { CommandCatalog, NamedCommand } from './command-catalog.ts';
@@ -26,7 +27,9 @@ const PATTERN_AFTER_ALL_CHANNELS =
   "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. Try 'resetchannels' to start with an empty list of channels";
 const FIRST_ARG_OF_SUBCOMMAND = 'Allowing first-arg of a subcommand is not supported';
 
-/** These bytes separate the words of a user's text, or end it. The class \s would also reject bytes of UTF-8 letters. */
+/**
+ * These bytes separate the words of a user's text, or end it. The class \s would also reject bytes of UTF-8 letters.
+ */
 const SEPARATOR = /[ \t-\r\0]/;
 
 /** Returns true if `latin1` can be written into a user's text without becoming several words. */
@@ -40,7 +43,10 @@ export class Selector {
   private readonly catalog: CommandCatalog;
   /** One bit for each command id. */
   private readonly commands: Int32Array;
-  /** Maps a command id to the first arguments, in lower case, that are allowed although the command is not (`+select|0`). */
+  /**
+   * Maps a command id to the first arguments, in lower case, that are allowed although the command is not
+   * (`+select|0`).
+   */
   private readonly firstArgs = new Map<number, string[]>();
   private allKeys = false;
   private keyPatterns: KeyPattern[] = [];
@@ -82,12 +88,18 @@ export class Selector {
     return this.firstArgs.has(id);
   }
 
-  /** Returns true if the command is allowed with this first argument, although it is not in general. `firstArg` is in lower case. */
+  /**
+   * Returns true if the command is allowed with this first argument, although it is not in general. `firstArg` is in
+   * lower case.
+   */
   allowsFirstArg(id: number, firstArg: string): boolean {
     return this.firstArgs.get(id)?.includes(firstArg) === true;
   }
 
-  /** Checks the key's name only; DerivedKeys.allows makes the whole decision. `use` has the bits of KEY_USE that the command needs. */
+  /**
+   * Checks the key's name only; DerivedKeys.allows makes the whole decision. `use` has the bits of KEY_USE that the
+   * command needs.
+   */
   allowsKey(buf: Buffer, start: number, end: number, use: number): boolean {
     if (this.allKeys) return true;
     const { keyPatterns } = this;
@@ -103,7 +115,10 @@ export class Selector {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && one.pattern.text === '*');
   }
 
-  /** Returns true if one pattern allows these bits of KEY_USE for all keys that begin with `prefix` (latin1). It must be plain text and a final `*`. */
+  /**
+   * Returns true if one pattern allows these bits of KEY_USE for all keys that begin with `prefix` (latin1). It must be
+   * plain text and a final `*`.
+   */
   allowsPrefix(prefix: string, use: number): boolean {
     const covers = (text: string): boolean => /^[^*?[\\]*\*$/.test(text) && prefix.startsWith(text.slice(0, -1));
     return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && covers(one.pattern.text));
@@ -113,7 +128,10 @@ export class Selector {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.write) !== 0);
   }
 
-  /** Checks a channel. If `isPattern` is set, the client subscribes to a pattern, which must equal one of the allowed patterns. */
+  /**
+   * Checks a channel. If `isPattern` is set, the client subscribes to a pattern, which must equal one of the allowed
+   * patterns.
+   */
   allowsChannel(buf: Buffer, start: number, end: number, isPattern: boolean): boolean {
     if (this.allChannels) return true;
     if (!isPattern) return this.channelPatterns.some((one) => one.matches(buf, start, end));
@@ -255,7 +273,9 @@ export class Selector {
     return this.allChannels ? '&*' : this.channelPatterns.map(({ text }) => `&${text}`).join(' ');
   }
 
-  /** The rules that turn a new selector into this one, as in ACL LIST. It omits `alldbs`, which Redis could not read. */
+  /**
+   * The rules that turn a new selector into this one, as in ACL LIST. It omits `alldbs`, which Redis could not read.
+   */
   get text(): string {
     const { keyText, channelText, databases, commandText } = this;
     const databaseText = databases.isDefault ? '' : databases.text || 'resetdbs';

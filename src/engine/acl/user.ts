@@ -13,7 +13,10 @@ const HIDDEN = '(redacted)';
 
 /** Why rules cannot be applied, in Redis's words. */
 export interface RuleError {
-  /** The rule that failed, with its password hidden. It is null if the error concerns no single rule, and then `message` says it all. */
+  /**
+   * The rule that failed, with its password hidden. It is null if the error concerns no single rule, and then `message`
+   * says it all.
+   */
   readonly rule: string | null;
   readonly message: string;
 }
@@ -39,7 +42,10 @@ export class User {
   private readonly catalog: CommandCatalog;
   private readonly databaseCount: number;
 
-  /** Creates a user that is switched off and has no rights. `allChannels` is the setting acl-pubsub-default, `databaseCount` the number of the server's databases. */
+  /**
+   * Creates a user that is switched off and has no rights. `allChannels` is the setting acl-pubsub-default,
+   * `databaseCount` the number of the server's databases.
+   */
   constructor(
     name: string,
     number: number,
@@ -57,8 +63,8 @@ export class User {
   }
 
   /**
-   * Applies the rules of ACL SETUSER in order. If one cannot be applied, the user is half changed: so apply new rules to a copy.
-   * `allChannels` means the same as in the constructor.
+   * Applies the rules of ACL SETUSER in order. If one cannot be applied, the user is half changed: so apply new rules
+   * to a copy. `allChannels` means the same as in the constructor.
    */
   apply(rules: readonly string[], allChannels: boolean): RuleError | null {
     const joined = joinSelectors(rules);
@@ -169,7 +175,10 @@ export class User {
     return [own.text, ...others.map((one) => `(${one.text})`)].join(' ');
   }
 
-  /** Returns an unlisted user of this name with the rights of a `rightsText`. It has no rights if this server cannot read the text. */
+  /**
+   * Returns an unlisted user of this name with the rights of a `rightsText`. It has no rights if this server cannot
+   * read the text.
+   */
   withRights(text: string): User {
     const user = new User(this.name, this.number, this.catalog, false, this.derivedKeys, this.databaseCount);
     if (user.apply(text.split(' '), false) !== null) user.revokeAll();
@@ -185,7 +194,10 @@ function hashOf(rule: string): string {
   return text;
 }
 
-/** Joins the words of each selector, such as `(+get ~a)`, which come as several arguments. Returns an error text if a parenthesis stays open. */
+/**
+ * Joins the words of each selector, such as `(+get ~a)`, which come as several arguments. Returns an error text if a
+ * parenthesis stays open.
+ */
 function joinSelectors(rules: readonly string[]): string[] | string {
   const joined: string[] = [];
   let open = -1;

@@ -1,14 +1,15 @@
 /**
- * The users of the server, known to all threads: a log in shared memory (native-free-shm/sync/shared-record-log.ts), and in each thread an index
- * of its records. A thread makes the User of a record only when it needs it, because that takes ten times the memory.
+ * The users of the server, known to all threads: a log in shared memory (native-free-shm/sync/shared-record-log.ts),
+ * and in each thread an index of its records. A thread makes the User of a record only when it needs it, because that
+ * takes ten times the memory.
  *
  *   control   Int32: the words of the log, then the newest number of a user
  *   log       a record for each change:  set: name, BODY | deleted: name | history: the pattern of a history rule
  *
- * Invariant 1: `announce` runs after each change and before the command that made it is answered. Each thread then calls `sync` before its
- *              next command.
- * Invariant 2: a thread has one object for a user as long as anything refers to it. The object follows each change, and a deleted user has no
- *              rights. So a session that refers to its user always has the present rights.
+ * Invariant 1: `announce` runs after each change and before the command that made it is answered. Each thread then
+ *              calls `sync` before its next command.
+ * Invariant 2: a thread has one object for a user as long as anything refers to it. The object follows each change, and
+ *              a deleted user has no rights. So a session that refers to its user always has the present rights.
  * Invariant 3: records are read only under the lock of the log, because another thread may write the log anew.
  */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -23,7 +24,10 @@ const LOG_BYTES = 1 << 28;
 const NEWEST_NUMBER = RECORD_LOG_WORDS;
 const CONTROL_WORDS = 16;
 const RECORD = { set: 1, deleted: 2, history: 3 } as const;
-/** Offsets in the body of a user's record: its number (Int32), the length of its text (Int32), its size on a heap (Float64), its text. */
+/**
+ * Offsets in the body of a user's record: its number (Int32), the length of its text (Int32), its size on a heap
+ * (Float64), its text.
+ */
 const BODY = { number: 0, textBytes: 4, heapBytes: 8, text: 16 } as const;
 
 export const DEFAULT_USER = 'default';
@@ -41,7 +45,10 @@ const TOO_MANY_PATTERNS: RuleError = {
 const BAD_NAME: RuleError = { rule: null, message: "Usernames can't contain spaces or null characters" };
 const EMPTY_NAME: RuleError = { rule: null, message: "Usernames can't be empty" };
 
-/** A thread may need all users on its heap. These are estimates for a user, and for each of its rules and listed databases besides the text. */
+/**
+ * A thread may need all users on its heap. These are estimates for a user, and for each of its rules and listed
+ * databases besides the text.
+ */
 const USER_HEAP_BYTES = 2048;
 const RULE_HEAP_BYTES = 512;
 
@@ -56,7 +63,10 @@ export interface UserLine {
   readonly rules: readonly string[];
 }
 
-/** Returns the rules that make `password` (the setting requirepass) the only password of a user. With '' the user needs none. */
+/**
+ * Returns the rules that make `password` (the setting requirepass) the only password of a user. With '' the user needs
+ * none.
+ */
 export function passwordRules(password: string): string[] {
   return password === '' ? ['nopass'] : ['resetpass', `>${password}`];
 }
@@ -193,7 +203,10 @@ export class Users {
     return at === undefined ? 0 : this.bytes.readDoubleLE(at + BODY.heapBytes);
   }
 
-  /** Returns true if the users still fit into their share of the heap with this one. A change that frees memory is always possible. */
+  /**
+   * Returns true if the users still fit into their share of the heap with this one. A change that frees memory is
+   * always possible.
+   */
   private hasCapacityFor({ name, text }: User): boolean {
     const growth = heapBytesOf(name, text) - this.sizeOf(name);
     return growth <= 0 || this.heapBytes + growth <= HEAP_SHARE.users;
@@ -238,7 +251,10 @@ export class Users {
     return nameError(name) ?? this.newUser(name, -1).apply(rules, this.deps.opensChannels());
   }
 
-  /** Returns the text that a user with the text `before`, or a new one, would have after these rules, or their error. It changes nothing. */
+  /**
+   * Returns the text that a user with the text `before`, or a new one, would have after these rules, or their error. It
+   * changes nothing.
+   */
   textAfter(before: string | undefined, { name, rules }: UserLine): string | RuleError {
     const user = this.newUser(name, -1);
     const error = nameError(name) ?? (before === undefined ? null : user.apply(before.split(' '), false));
@@ -248,7 +264,8 @@ export class Users {
   // ---- changes. Each returns null, or an error, in which case nothing has changed.
 
   /**
-   * Creates or changes a user (ACL SETUSER). If `isSetting` is set, the rules come from the configuration and the heap's share does not limit them.
+   * Creates or changes a user (ACL SETUSER). If `isSetting` is set, the rules come from the configuration and the
+   * heap's share does not limit them.
    */
   set(name: string, rules: readonly string[], isSetting = false): RuleError | null {
     return this.change(() => {
@@ -281,7 +298,10 @@ export class Users {
     });
   }
 
-  /** Gives histories the rights of their keys. Call it with the text of the setting history-rule, before the rules take effect. */
+  /**
+   * Gives histories the rights of their keys. Call it with the text of the setting history-rule, before the rules take
+   * effect.
+   */
   protectHistories(rules: string): RuleError | null {
     const patterns = rules.split(' ').filter((word, i) => i % 2 === 0 && word !== '');
     return this.change(() => {

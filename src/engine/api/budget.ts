@@ -1,6 +1,7 @@
 /**
- * What one command, or one step of background work, may use (rule "one budget"). Only the engine makes budgets. Handlers draw from `ctx.budget`
- * wherever their arguments can multiply work or memory, and a method throws a CommandError before a limit is passed.
+ * What one command, or one step of background work, may use (rule "one budget"). Only the engine makes budgets.
+ * Handlers draw from `ctx.budget` wherever their arguments can multiply work or memory, and a method throws a
+ * CommandError before a limit is passed.
  *
  *   work     for each step; a command without steps is one step. A unit is the time to skip one byte, a few nanoseconds
  *   heap     for the whole command. The commands in steps of a thread share theirs, because they run side by side
@@ -62,7 +63,10 @@ const steppedHeap = new HeapBudget(HEAP_SHARE.request);
 /** One of them leaves the rest to the others. */
 const MAX_OWN_SHARE = 0.75;
 
-/** `record` has no limits: it has succeeded before, and must not fail because the pieces of its data lie differently here. */
+/**
+ * `record` has no limits: it has succeeded before, and must not fail because the pieces of its data lie differently
+ * here.
+ */
 export type BudgetKind = 'onePiece' | 'steps' | 'record';
 
 /** The account of one command or step. A budget of kind `record` has no limits for the shards and the reply. */
@@ -107,7 +111,10 @@ export class Budget {
     this.watch?.();
   }
 
-  /** Allows more work for a value of this length. `id` stands for the value, such as the hash of its key: naming it again allows no more. */
+  /**
+   * Allows more work for a value of this length. `id` stands for the value, such as the hash of its key: naming it
+   * again allows no more.
+   */
   allowFor(id: number, bytes: number): void {
     if (id === this.firstId || this.otherIds?.has(id) === true) return;
     if (Number.isNaN(this.firstId)) this.firstId = id;
@@ -128,8 +135,9 @@ export class Budget {
   }
 
   /**
-   * Runs work that is done for everybody, such as indexing a key, with a budget of its own. Its outcome lasts, so it must not depend on the command
-   * that happens to do it. It counts for the length of this step, and a step that has done FREE_WORK of it gets a BudgetError instead.
+   * Runs work that is done for everybody, such as indexing a key, with a budget of its own. Its outcome lasts, so it
+   * must not depend on the command that happens to do it. It counts for the length of this step, and a step that has
+   * done FREE_WORK of it gets a BudgetError instead.
    */
   apart<Result>(run: (budget: Budget) => Result): Result {
     if (this.kind !== 'record' && this.workApart > FREE_WORK) throw new BudgetError(TOO_MUCH_WORK);
@@ -153,7 +161,10 @@ export class Budget {
 
   // ---- memory
 
-  /** Counts bytes of the heap before the command keeps them (rule "reserve before the heap grows"). Throws BudgetError if there are too few. */
+  /**
+   * Counts bytes of the heap before the command keeps them (rule "reserve before the heap grows"). Throws BudgetError
+   * if there are too few.
+   */
   hold(bytes: number): void {
     const usedBytes = this.kind === 'steps' ? steppedHeap.usedBytes : this.heapBytes;
     const isGreedy = this.kind === 'steps' && this.heapBytes + bytes > steppedHeap.maxBytes * MAX_OWN_SHARE;
@@ -173,14 +184,17 @@ export class Budget {
     this.release(this.heapBytes - heapBytes);
   }
 
-  /** Call it before building this many bytes of the reply outside the reply buffer. Throws a CommandError if the client cannot get them. */
+  /**
+   * Call it before building this many bytes of the reply outside the reply buffer. Throws a CommandError if the client
+   * cannot get them.
+   */
   checkReply(bytes: number): void {
     if (bytes > this.maxReplyBytes) throw new ReplyLimitError(bytes);
   }
 
   /**
-   * Call it before the key of the last look-up, in `ks`, grows to `bytes` by more than its arguments. Throws a CommandError if that can never fit:
-   * the server would evict all other keys, and then this one.
+   * Call it before the key of the last look-up, in `ks`, grows to `bytes` by more than its arguments. Throws a
+   * CommandError if that can never fit: the server would evict all other keys, and then this one.
    */
   checkValue(ks: Keyspace, bytes: number): void {
     if (bytes > MIN_REFUSED_VALUE_BYTES && bytes > this.maxValueBytes(ks)) throw new CommandError(NEVER_FITS);
@@ -191,7 +205,9 @@ export class Budget {
     return Math.max(this.limits.maxBytesOf(ks.arena.account - FIRST_RULE), MIN_REFUSED_VALUE_BYTES);
   }
 
-  /** Returns whether data that is derived from the keys of a memory rule can grow. A negative `rule` stands for none. */
+  /**
+   * Returns whether data that is derived from the keys of a memory rule can grow. A negative `rule` stands for none.
+   */
   roomFor(rule: number): Room {
     return this.limits.roomFor(rule);
   }

@@ -1,12 +1,14 @@
 /**
- * What a data handler works with: it finds keys, reports changed keys and names effects. Each thread reuses its object for every operation.
+ * What a data handler works with: it finds keys, reports changed keys and names effects. Each thread reuses its object
+ * for every operation.
  *
  *   begin ─► the handler runs ─► stageEffects ─┬─► publish ─► the caller releases the latches
  *                 ▲                            │
  *                 └─── beginNextOfBatch ◄──────┘   EXEC and scripts: the next command of the same operation
  *
  * Invariant 1: while a handler runs, this thread has the latches of all shards in `held`.
- * Invariant 2: the records of an operation become visible together, after all of them are written (rule "closed records").
+ * Invariant 2: the records of an operation become visible together, after all of them are written
+ *              (rule "closed records").
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -62,7 +64,9 @@ export interface CommandContextDeps {
   keyChanges?: KeyChanges;
 }
 
-/** Is notified of changes, under the latches of the operation. No method may wait (rule "nothing fails under a latch"). */
+/**
+ * Is notified of changes, under the latches of the operation. No method may wait (rule "nothing fails under a latch").
+ */
 export interface ChangeListeners {
   /** Reports that a database of a held shard is about to be emptied. */
   flushing(ctx: CommandContext, ks: Keyspace, db: number): void;
@@ -70,11 +74,17 @@ export interface ChangeListeners {
   swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void;
   /** Reports that a command wanted to read key argument `arg`, which does not exist. */
   missed(ctx: CommandContext, ks: Keyspace, arg: number): void;
-  /** Reports that the records of the operation are published, and `ctx.modified` has keys. Keys that are added during the call are handled too. */
+  /**
+   * Reports that the records of the operation are published, and `ctx.modified` has keys. Keys that are added during
+   * the call are handled too.
+   */
   touched(ctx: CommandContext): void;
 }
 
-/** Gives a data handler its keys, its time and its effects. It is valid only during an operation, while the latches of `held` are taken. */
+/**
+ * Gives a data handler its keys, its time and its effects. It is valid only during an operation, while the latches of
+ * `held` are taken.
+ */
 export class CommandContext implements RecordingOperation {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
@@ -101,7 +111,10 @@ export class CommandContext implements RecordingOperation {
   noTouch = false;
   /** Records of a journal are replayed; they are not commands of clients. */
   replaysRecords = false;
-  /** The command has already run on another server, whose data this one follows: it is not refused, and sees keys that have expired. */
+  /**
+   * The command has already run on another server, whose data this one follows: it is not refused, and sees keys that
+   * have expired.
+   */
   obeysUpstream = false;
   /** The start of the replay, in unix ms. It is the access time of everything that the records use. */
   loadedMs = 0;
@@ -109,7 +122,10 @@ export class CommandContext implements RecordingOperation {
   writes = false;
   /** The operation may have several commands (EXEC, scripts). Their records are one transaction. */
   isBatch = false;
-  /** A script runs the commands. Its flags decide whether they may run while memory is full (src/engine/dispatch/atomic/scripts.ts). */
+  /**
+   * A script runs the commands. Its flags decide whether they may run while memory is full
+   * (src/engine/dispatch/atomic/scripts.ts).
+   */
   inScript = false;
   /** Scripts and functions of this thread; null only in tests. */
   scripting: ScriptRuntime | null = null;
@@ -129,7 +145,9 @@ export class CommandContext implements RecordingOperation {
   process: Int32Array | null = null;
   /** It is null on a server that has all its data alone, and in a context that applies records. */
   placement: Placement | null = null;
-  /** True if `placement` admits the commands of this context. Blocked clients are served by one that may use any shard. */
+  /**
+   * True if `placement` admits the commands of this context. Blocked clients are served by one that may use any shard.
+   */
   isAdmitted = false;
   /** The Int32 words of each shard's header. SHARD.interest tells whether clients wait for keys or watch them. */
   headerWords: readonly Int32Array[] = [];
@@ -137,7 +155,10 @@ export class CommandContext implements RecordingOperation {
   headerTimes: readonly Float64Array[] = [];
   /** The listeners that are notified of changes, or null if no client can wait, watch or subscribe (replay, tests). */
   listeners: ChangeListeners | null = null;
-  /** Bits of INTEREST and NOTIFY, read when the operation began. If it is 0, no client needs to know which keys change, so none are collected. */
+  /**
+   * Bits of INTEREST and NOTIFY, read when the operation began. If it is 0, no client needs to know which keys change,
+   * so none are collected.
+   */
   listening = 0;
   /** True if notify-keyspace-events has the letter o or c (overwrites.ts). */
   signalsOverwrites = false;
@@ -196,12 +217,18 @@ export class CommandContext implements RecordingOperation {
     return this.spaces.length;
   }
 
-  /** The access time of what the command uses, in unix ms: the current time, or the start of the replay, in which `nowMs` is 0. */
+  /**
+   * The access time of what the command uses, in unix ms: the current time, or the start of the replay, in which
+   * `nowMs` is 0.
+   */
   get usedMs(): number {
     return this.nowMs === 0 ? this.loadedMs : this.nowMs;
   }
 
-  /** Expiry times up to this time have passed. It is 0 for a command from upstream, which may come late and be followed by PERSIST. */
+  /**
+   * Expiry times up to this time have passed. It is 0 for a command from upstream, which may come late and be followed
+   * by PERSIST.
+   */
   get expiryMs(): number {
     return this.obeysUpstream ? 0 : this.nowMs;
   }
@@ -211,12 +238,18 @@ export class CommandContext implements RecordingOperation {
     return this.replaysRecords || this.obeysUpstream;
   }
 
-  /** True if the client has connected to a port that stands for one worker. It is valid only for commands with `runsOnClientThread`. */
+  /**
+   * True if the client has connected to a port that stands for one worker. It is valid only for commands with
+   * `runsOnClientThread`.
+   */
   get isAtNode(): boolean {
     return this.session !== null && this.session.nodePort >= 0;
   }
 
-  /** What the running command, or step of background work, may use. Code in steps keeps it, because the context serves others between them. */
+  /**
+   * What the running command, or step of background work, may use. Code in steps keeps it, because the context serves
+   * others between them.
+   */
   get budget(): Budget {
     return (this.openBudget ??= this.newBudget('onePiece', this.args, this.reply));
   }
@@ -276,7 +309,9 @@ export class CommandContext implements RecordingOperation {
     this.openBudget = null;
   }
 
-  /** Stages the command itself as a record, if it changed something and named no effects. Call it after each command. */
+  /**
+   * Stages the command itself as a record, if it changed something and named no effects. Call it after each command.
+   */
   stageEffects(command: CommandInfo | null): void {
     this.counters[COUNTER.changes] += this.dirty;
     if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
@@ -286,8 +321,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Ends the operation, once, before the latches are released: publishes the staged records as one transaction, then notifies the
-   * listeners. Returns true if something was journalled.
+   * Ends the operation, once, before the latches are released: publishes the staged records as one transaction, then
+   * notifies the listeners. Returns true if something was journalled.
    */
   publish(): boolean {
     const isRecorded = this.records.publish(this);
@@ -325,7 +360,10 @@ export class CommandContext implements RecordingOperation {
     for (const ks of this.spaces) ks.accounts.follow(this.memoryRules);
   }
 
-  /** Reads the rules again if they have changed. Replies of commands that other threads ran need this too: this thread may have run none since. */
+  /**
+   * Reads the rules again if they have changed. Replies of commands that other threads ran need this too: this thread
+   * may have run none since.
+   */
   refreshRules(): void {
     const { process } = this;
     if (process === null) return;
@@ -338,7 +376,10 @@ export class CommandContext implements RecordingOperation {
     return this.process !== null && this.process[PROCESS.checksumsSkipped] !== 0;
   }
 
-  /** Returns the bits for `listening`. They are read under the latches, because clients register under them (rule "watches live in the shard"). */
+  /**
+   * Returns the bits for `listening`. They are read under the latches, because clients register under them
+   * (rule "watches live in the shard").
+   */
   private interest(): number {
     const { headerWords, held } = this;
     let bits = this.process === null ? 0 : this.process[PROCESS.notify];
@@ -348,7 +389,10 @@ export class CommandContext implements RecordingOperation {
     return bits;
   }
 
-  /** Returns true if what `begin` read of the process is still valid. An operation that began without a latch asks this once it has one. */
+  /**
+   * Returns true if what `begin` read of the process is still valid. An operation that began without a latch asks this
+   * once it has one.
+   */
   isCurrent(): boolean {
     const process = this.process!;
     return (
@@ -358,7 +402,10 @@ export class CommandContext implements RecordingOperation {
     );
   }
 
-  /** Grows `hashes` and `shardOfArg` to hold `count` arguments. Their contents stay, because the command may be routed already. */
+  /**
+   * Grows `hashes` and `shardOfArg` to hold `count` arguments. Their contents stay, because the command may be routed
+   * already.
+   */
   reserveForArgs(count: number): void {
     if (this.hashes.length >= count) return;
     const size = 1 << (32 - Math.clz32(count - 1));
@@ -422,14 +469,17 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Reserves memory in the shard of the last lookup, before the first change (rule "nothing fails under a latch"). Returns false if the shard is
-   * full.
+   * Reserves memory in the shard of the last lookup, before the first change (rule "nothing fails under a latch").
+   * Returns false if the shard is full.
    */
   reserve(bytes: number): boolean {
     return this.ks.reserve(bytes);
   }
 
-  /** Returns the entry of key argument `arg`, or 0. Removes it if it has expired, counts a hit or miss, and updates the access time. */
+  /**
+   * Returns the entry of key argument `arg`, or 0. Removes it if it has expired, counts a hit or miss, and updates the
+   * access time.
+   */
   findRead(arg: number): number {
     const h = this.findWriteIn(this.db, arg);
     if (h === 0) {
@@ -492,8 +542,9 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Reports that the key in argument `arg` has changed. Every handler calls this once for each such key: without it, nothing is journalled and no
-   * client is notified. `changes` is added to rdb_changes_since_last_save. `db` is the key's database, if it is not that of the command.
+   * Reports that the key in argument `arg` has changed. Every handler calls this once for each such key: without it,
+   * nothing is journalled and no client is notified. `changes` is added to rdb_changes_since_last_save. `db` is the
+   * key's database, if it is not that of the command.
    */
   signalModified(arg: number, event: KeyEvent, changes = 1, db: number = this.db): void {
     this.dirty += changes;
@@ -502,7 +553,10 @@ export class CommandContext implements RecordingOperation {
     this.signalKeyEvent(this.spaces[this.shardOfArg[arg]], db, args.buf, args.starts[arg], args.ends[arg], event);
   }
 
-  /** Reports a key that is not an argument, or whose change is already counted. The shard must be held. `buf` may be a buffer of the keyspace. */
+  /**
+   * Reports a key that is not an argument, or whose change is already counted. The shard must be held. `buf` may be a
+   * buffer of the keyspace.
+   */
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
     if (this.listening !== 0) this.modified.add(ks, db, buf, start, end, event);
   }
@@ -532,14 +586,17 @@ export class CommandContext implements RecordingOperation {
 
   // ---- effects: records that replace the command
 
-  /** Returns true if changes of key argument `arg` are recorded. If they are not, the handler can save the work of building an effect. */
+  /**
+   * Returns true if changes of key argument `arg` are recorded. If they are not, the handler can save the work of
+   * building an effect.
+   */
   isRecorded(arg: number): boolean {
     return this.records.isWanted(this.shardOfArg[arg]);
   }
 
   /**
-   * Starts an effect of `argc` arguments on key argument `arg`; the handler writes exactly that many. It is recorded instead of the
-   * command.
+   * Starts an effect of `argc` arguments on key argument `arg`; the handler writes exactly that many. It is recorded
+   * instead of the command.
    */
   effect(arg: number, argc: number): RecordWriter {
     return this.effectIn(this.spaces[this.shardOfArg[arg]], this.db, argc);
@@ -572,8 +629,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Records the current value of key argument `arg`: for commands that read keys of other shards, such as SUNIONSTORE (rule "closed
-   * records").
+   * Records the current value of key argument `arg`: for commands that read keys of other shards, such as SUNIONSTORE
+   * (rule "closed records").
    */
   effectValue(arg: number, db: number = this.db): void {
     this.hasExplicitEffects = true;

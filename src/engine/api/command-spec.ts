@@ -12,7 +12,8 @@ import type { Session } from './session/session.ts';
 import type { CommandFacts } from './spec/spec.ts';
 
 /**
- * Runs under the latches of the shards of all its keys. Checks everything before its first change (rule "half a change ends the process").
+ * Runs under the latches of the shards of all its keys. Checks everything before its first change
+ * (rule "half a change ends the process").
  */
 export type DataHandler = (ctx: CommandContext, args: Args, reply: ReplyWriter) => void;
 /** Runs without latches on the thread of the client: connection state, settings, introspection. */
@@ -20,13 +21,14 @@ export type SessionHandler = (session: Session, args: Args, reply: ReplyWriter) 
 
 export interface CommandSpec extends CommandFacts {
   /**
-   * Returns true if the command of a blocked client would find something now (rule "serve before release"). It reads keys of held shards only, and
-   * changes nothing. Without it, a key of the expected type is enough.
+   * Returns true if the command of a blocked client would find something now (rule "serve before release"). It reads
+   * keys of held shards only, and changes nothing. Without it, a key of the expected type is enough.
    */
   isReady?: (ctx: CommandContext, args: Args) => boolean;
   /**
-   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command must have
-   * `runsOnClientThread`, and either the reach 'all' or one key. Its key is routed in each step (`ctx.hashes`, `ctx.shardOfArg`).
+   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command
+   * must have `runsOnClientThread`, and either the reach 'all' or one key. Its key is routed in each step
+   * (`ctx.hashes`, `ctx.shardOfArg`).
    */
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
   run?: DataHandler;
@@ -36,7 +38,10 @@ export interface CommandSpec extends CommandFacts {
   subcommands?: CommandSpec[];
 }
 
-/** Returns a handler that replies with a CommandError. Unlike the executor it trusts the thrower, who may have allocated and freed blocks. */
+/**
+ * Returns a handler that replies with a CommandError. Unlike the executor it trusts the thrower, who may have allocated
+ * and freed blocks.
+ */
 export function replyingErrors(run: DataHandler): DataHandler {
   return (ctx, args, reply) => {
     const start = reply.pos;

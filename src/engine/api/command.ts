@@ -22,7 +22,9 @@ export class Command extends CommandInfo {
   readonly isContainer: boolean;
   /** The gate checks nothing of its form except the number of arguments. */
   readonly isPlain: boolean;
-  /** It may run under a latch that is kept over several commands of a pipeline: src/engine/dispatch/pipeline-batch.ts. */
+  /**
+   * It may run under a latch that is kept over several commands of a pipeline: src/engine/dispatch/pipeline-batch.ts.
+   */
   readonly fitsPipelineBatch: boolean;
   readonly hasSteps: boolean;
 
@@ -41,7 +43,10 @@ export class Command extends CommandInfo {
   }
 }
 
-/** Returns a command that a session has kept, in order to run it. Every CommandInfo is a Command: it has no other subclass. */
+/**
+ * Returns a command that a session has kept, in order to run it. Every CommandInfo is a Command: it has no other
+ * subclass.
+ */
 export function withHandlers(command: CommandInfo): Command {
   return command as Command;
 }
@@ -78,14 +83,17 @@ export class CommandTable implements CommandDirectory {
     this.names = this.ownNames = new NameTable(this.topLevel);
   }
 
-  /** Returns a table of the same commands, which can be renamed without a change of this one. Servers in one thread share the commands. */
+  /**
+   * Returns a table of the same commands, which can be renamed without a change of this one. Servers in one thread
+   * share the commands.
+   */
   copy(): CommandTable {
     return new CommandTable(this);
   }
 
   /**
-   * Applies rename-command: clients must use `newName`, and cannot use the command at all if it is empty. Journals keep the original name. Returns
-   * the error, or null.
+   * Applies rename-command: clients must use `newName`, and cannot use the command at all if it is empty. Journals keep
+   * the original name. Returns the error, or null.
    */
   rename(name: string, newName: string): string | null {
     const command = this.byName(name);
@@ -111,8 +119,8 @@ export class CommandTable implements CommandDirectory {
   private lastCommand: Command | null = null;
 
   /**
-   * Returns a client's command or subcommand, or null if it does not exist. Clears the frame of a renamed command, so that journals do not copy it
-   * with a name that only clients use.
+   * Returns a client's command or subcommand, or null if it does not exist. Clears the frame of a renamed command, so
+   * that journals do not copy it with a name that only clients use.
    */
   lookup(args: Args): Command | null {
     const buf = args.buf;
@@ -164,7 +172,10 @@ export class CommandTable implements CommandDirectory {
   }
 }
 
-/** Creates the subcommands and appends them to `commands`. Hidden ones get an id too, because commands are forwarded by id. */
+/**
+ * Creates the subcommands and appends them to `commands`. Hidden ones get an id too, because commands are forwarded by
+ * id.
+ */
 function addSubcommands(parent: Command, commands: Command[]): Command[] {
   return parent.spec.subcommands!.map((spec) => {
     const command = new Command(spec, commands.length, parent);

@@ -1,4 +1,7 @@
-/** What a feature declares for all threads, whether it is on or off. src/server/main/feature.ts adds what runs only if it is on. */
+/**
+ * What a feature declares for all threads, whether it is on or off. src/server/main/feature.ts adds what runs only if
+ * it is on.
+ */
 
 import type { FeaturePort } from '../../config/listeners.ts';
 import type { Setting } from '../../config/setting.ts';
@@ -22,7 +25,10 @@ export interface FeatureDeclarations extends SettingsRules {
   readonly help?: AddedHelp;
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
-  /** Commands of Redis that users may expect beside its own, and that are not built. They stay unknown, but their error says why. */
+  /**
+   * Commands of Redis that users may expect beside its own, and that are not built. They stay unknown, but their error
+   * says why.
+   */
   readonly missingCommands?: readonly MissingCommands[];
   /** New ACL categories, in lower case and without '@'. A command joins one by naming it in its `acl`. */
   readonly aclCategories?: readonly string[];
@@ -74,7 +80,10 @@ export function withFeatureCommands(
   return [...all.values()];
 }
 
-/** Returns the commands of a feature with the name of its module. Subcommands that touch no data, such as HELP, name none. */
+/**
+ * Returns the commands of a feature with the name of its module. Subcommands that touch no data, such as HELP, name
+ * none.
+ */
 function commandsOf({ commands = [], module }: FeatureDeclarations): readonly CommandSpec[] {
   if (module === undefined) return commands;
   const named = (spec: CommandSpec): CommandSpec => ({ ...spec, module: module.name });

@@ -15,7 +15,10 @@ export function addHelp(help: AddedHelp): void {
   added.push(help);
 }
 
-/** Writes the reply of `container` HELP. `lines` has syntax lines, each followed by its explanation, which begins with four blanks. */
+/**
+ * Writes the reply of `container` HELP. `lines` has syntax lines, each followed by its explanation, which begins with
+ * four blanks.
+ */
 export function replyHelp(reply: ReplyWriter, container: string, lines: readonly string[]): void {
   const inserted = added.filter((help) => help.container === container);
   const all = lines.flatMap((line) => [

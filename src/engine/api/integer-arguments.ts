@@ -35,7 +35,9 @@ export function rangeArgument(
   return Number.NaN;
 }
 
-/** Parses a 64-bit integer. Beyond ±2^53 it is rounded, which does not matter for indexes: they are out of range anyway. */
+/**
+ * Parses a 64-bit integer. Beyond ±2^53 it is rounded, which does not matter for indexes: they are out of range anyway.
+ */
 export function longArgument(
   args: Args,
   index: number,
@@ -57,8 +59,9 @@ export function databaseArgument(args: Args, index: number, databases: number, r
 }
 
 /**
- * Returns true if the argument is the expiry time of a record, and too large for 64 bits. Earlier versions rounded times near 2^63 up when they
- * recorded SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS for it.
+ * Returns true if the argument is the expiry time of a record, and too large for 64 bits. Earlier versions rounded
+ * times near 2^63 up when they recorded SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS
+ * for it.
  */
 export function isRoundedExpiry(ctx: CommandContext, args: Args, index: number): boolean {
   if (!ctx.isRecord || args.length(index) !== 19) return false;

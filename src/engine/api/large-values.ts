@@ -1,6 +1,6 @@
 /**
- * Copies strings over 64 KiB without holding latches (rule "nothing fails under a latch"). Each CommandContext has one object, for its
- * running command.
+ * Copies strings over 64 KiB without holding latches (rule "nothing fails under a latch"). Each CommandContext has one
+ * object, for its running command.
  *
  *               with latches                                without latches
  *   reading     `reply` pins the block                      `finish` copies the bytes into the reply and unpins it
@@ -9,14 +9,17 @@
  *               (`privateOf`, `linked`)
  *
  * Invariant 1: a pinned block does not change until `finish`, even if its key is changed or deleted.
- * Invariant 2: between commands `active` is false. If a command has to wait, its private blocks wait with it (`leave`, `use`).
+ * Invariant 2: between commands `active` is false. If a command has to wait, its private blocks wait with it (`leave`,
+ *              `use`).
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Args } from '../../resp/args.ts';
 import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-/** Private blocks of one command, and the argument in each. A handle is 0 once its block has become a value of a key. */
+/**
+ * Private blocks of one command, and the argument in each. A handle is 0 once its block has become a value of a key.
+ */
 export interface PrivateBlocks {
   readonly arenas: Arena[];
   readonly args: number[];
@@ -24,7 +27,9 @@ export interface PrivateBlocks {
   bytes: number;
 }
 
-/** Keeps the pinned and the private blocks of the running command, so that long values are copied outside the latches. */
+/**
+ * Keeps the pinned and the private blocks of the running command, so that long values are copied outside the latches.
+ */
 export class LargeValues {
   /** The running command has pinned or private blocks. */
   active = false;
@@ -47,8 +52,9 @@ export class LargeValues {
   // ---- reading
 
   /**
-   * Adds bytes [start, end) of `ks.vBuf`, from the LARGE value of entry `h`, to the reply as a bulk string. The bytes are inserted after
-   * the latches are released. Until then nothing may be inserted before the present end of the reply.
+   * Adds bytes [start, end) of `ks.vBuf`, from the LARGE value of entry `h`, to the reply as a bulk string. The bytes
+   * are inserted after the latches are released. Until then nothing may be inserted before the present end of the
+   * reply.
    */
   reply(ks: Keyspace, h: number, start: number, end: number, reply: ReplyWriter): void {
     this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
@@ -154,8 +160,8 @@ export class LargeValues {
   }
 
   /**
-   * Completes the reply and unpins its blocks, after the latches are released. The first `kept` values belong to another reply, and stay.
-   * Throws if there is no memory for the reply.
+   * Completes the reply and unpins its blocks, after the latches are released. The first `kept` values belong to
+   * another reply, and stay. Throws if there is no memory for the reply.
    */
   finish(reply: ReplyWriter, kept = 0): void {
     this.dropPrivates();

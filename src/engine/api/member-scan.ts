@@ -1,6 +1,6 @@
 /**
- * SSCAN, HSCAN and ZSCAN. As in Redis, a compact value is returned whole and COUNT is ignored. Other values are scanned by hash bucket
- * (HashTable.scan).
+ * SSCAN, HSCAN and ZSCAN. As in Redis, a compact value is returned whole and COUNT is ignored. Other values are scanned
+ * by hash bucket (HashTable.scan).
  */
 
 import type { Args } from '../../resp/args.ts';

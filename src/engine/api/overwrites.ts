@@ -1,4 +1,7 @@
-/** The keyspace events `overwritten` and `type_changed` (letters o and c), for commands that replace the whole value of a key. */
+/**
+ * The keyspace events `overwritten` and `type_changed` (letters o and c), for commands that replace the whole value of
+ * a key.
+ */
 
 import { LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -6,12 +9,18 @@ import type { CommandContext } from './command-context.ts';
 
 const NO_TYPE = -1;
 
-/** Returns the `oldType` for `signalOverwrite`, of the entry `old` (0 if the key is absent). Call it before the entry is replaced. */
+/**
+ * Returns the `oldType` for `signalOverwrite`, of the entry `old` (0 if the key is absent). Call it before the entry is
+ * replaced.
+ */
 export function replacedType(ks: Keyspace, old: number): number {
   return old === 0 ? NO_TYPE : ks.typeOf(old);
 }
 
-/** Reports that key argument `arg` gets a value of `type` in place of one of `oldType`. The command also signals its own event. */
+/**
+ * Reports that key argument `arg` gets a value of `type` in place of one of `oldType`. The command also signals its own
+ * event.
+ */
 export function signalOverwrite(ctx: CommandContext, arg: number, oldType: number, type: number, db = ctx.db): void {
   if (!ctx.signalsOverwrites || oldType === NO_TYPE) return;
   ctx.signalModified(arg, LIFE_EVENT.overwritten, 0, db);

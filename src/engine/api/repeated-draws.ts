@@ -1,7 +1,8 @@
 /**
- * SRANDMEMBER, HRANDFIELD and ZRANDMEMBER with a count. A negative count allows repeated elements, so even a small key can produce a reply
- * of any length. Redis writes it until the output limit of the client or the memory is reached. Here the shard's latch would be held
- * meanwhile, so replies have a limit of their own. A count that exceeds it even with empty elements is refused at once.
+ * SRANDMEMBER, HRANDFIELD and ZRANDMEMBER with a count. A negative count allows repeated elements, so even a small key
+ * can produce a reply of any length. Redis writes it until the output limit of the client or the memory is reached.
+ * Here the shard's latch would be held meanwhile, so replies have a limit of their own. A count that exceeds it even
+ * with empty elements is refused at once.
  */
 import type { Args } from '../../resp/args.ts';
 import { MIN_INT64, parseInt64 } from '../../resp/numbers.ts';
@@ -19,7 +20,10 @@ const MAX_BYTES = 128 * 1024 * 1024;
 const MIN_ELEMENT_BYTES = 6;
 const TOO_LONG = `ERR the reply would be longer than ${MAX_BYTES} bytes`;
 
-/** Returns the count in argument 2, or NaN after an error reply. `pairs` is the option after it that asks for pairs (WITHVALUES, WITHSCORES). */
+/**
+ * Returns the count in argument 2, or NaN after an error reply. `pairs` is the option after it that asks for pairs
+ * (WITHVALUES, WITHSCORES).
+ */
 export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): number {
   const count = longArgument(args, 2, reply);
   if (Number.isNaN(count)) return count;

@@ -1,10 +1,14 @@
-/** Which shards SCAN, KEYS, DBSIZE and RANDOMKEY report. A worker's node reports its share (rule "every map stays correct"). */
+/**
+ * Which shards SCAN, KEYS, DBSIZE and RANDOMKEY report. A worker's node reports its share
+ * (rule "every map stays correct").
+ */
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 
 /**
- * Returns true if the command, which must have `runsOnClientThread`, reports this shard. `hasHashTag` is true if its pattern has a hash tag. Clients
- * send such a command, like a script, to the one node that their map names for the slot.
+ * Returns true if the command, which must have `runsOnClientThread`, reports this shard. `hasHashTag` is true if its
+ * pattern has a hash tag. Clients send such a command, like a script, to the one node that their map names for the
+ * slot.
  */
 export function isReported(ctx: CommandContext, shard: number, hasHashTag: boolean): boolean {
   if (!ctx.mayUse(shard)) return false;

@@ -1,4 +1,7 @@
-/** The arguments of SCAN, SSCAN, HSCAN and ZSCAN: a cursor, then MATCH and COUNT; TYPE of SCAN, NOVALUES of HSCAN, NOSCORES of ZSCAN. */
+/**
+ * The arguments of SCAN, SSCAN, HSCAN and ZSCAN: a cursor, then MATCH and COUNT; TYPE of SCAN, NOVALUES of HSCAN,
+ * NOSCORES of ZSCAN.
+ */
 
 import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
 import { digitsValue, parseInteger, parseLong } from '../../resp/numbers.ts';
@@ -37,8 +40,8 @@ export class ScanRequest {
   }
 
   /**
-   * Reads the cursor as C reads an unsigned 64-bit number. Returns the error, or null. The options are read later: Redis first looks up the
-   * key.
+   * Reads the cursor as C reads an unsigned 64-bit number. Returns the error, or null. The options are read later:
+   * Redis first looks up the key.
    */
   parseCursor(args: Args): string | null {
     const at = this.cursorAt;

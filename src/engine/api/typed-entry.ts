@@ -5,7 +5,8 @@ import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 
 /**
- * Looks up key argument `arg`, and sets `ctx.ks` and `ctx.entry` (0 if it does not exist). Replies WRONGTYPE and returns false if the type is wrong.
+ * Looks up key argument `arg`, and sets `ctx.ks` and `ctx.entry` (0 if it does not exist). Replies WRONGTYPE and
+ * returns false if the type is wrong.
  */
 export function typedRead(ctx: CommandContext, arg: number, type: number, reply: ReplyWriter): boolean {
   const h = (ctx.entry = ctx.findRead(arg));

@@ -5,8 +5,8 @@ import type { CommandInfo } from '../api/spec/command-info.ts';
 const MINUS = 45;
 
 /**
- * Counts a call for INFO commandstats and errorstats. Its reply begins at `start`. `isErrorCounted` is true if a script returned the error of one of
- * its commands, which is counted already.
+ * Counts a call for INFO commandstats and errorstats. Its reply begins at `start`. `isErrorCounted` is true if a script
+ * returned the error of one of its commands, which is counted already.
  */
 export function countCall(
   { commandStats, errorStats }: ServerContext,

@@ -1,6 +1,6 @@
 /**
- * Exceptions outside the handlers of data commands, which the executor guards itself. If no data has changed, the client gets an error and
- * the server goes on (rule "half a change ends the process").
+ * Exceptions outside the handlers of data commands, which the executor guards itself. If no data has changed, the
+ * client gets an error and the server goes on (rule "half a change ends the process").
  */
 
 import { ServerEndedError } from '../../env/host.ts';
@@ -12,8 +12,8 @@ import { exceptionError } from '../api/errors.ts';
 import type { Session } from '../api/session/session.ts';
 
 /**
- * Returns the error reply for an exception of a command that has changed no data, and logs it if it is a bug. `command` is null for an
- * unknown one. The end of an embedded server is thrown again.
+ * Returns the error reply for an exception of a command that has changed no data, and logs it if it is a bug. `command`
+ * is null for an unknown one. The end of an embedded server is thrown again.
  */
 export function reportFailure(session: Session, command: Command | null, error: unknown): string {
   if (error instanceof ServerEndedError) throw error;
@@ -23,7 +23,9 @@ export function reportFailure(session: Session, command: Command | null, error: 
   return exceptionError(name, error);
 }
 
-/** Runs a command without keys inside EXEC or a script. An exception becomes its reply, so the other commands still run. */
+/**
+ * Runs a command without keys inside EXEC or a script. An exception becomes its reply, so the other commands still run.
+ */
 export function runNestedSessionCommand(session: Session, command: Command, args: Args, reply: ReplyWriter): void {
   const start = reply.pos;
   try {

@@ -1,6 +1,6 @@
 /**
- * The latches of a command's shards (`ctx.held`): taken in ascending order, all or none (rule "latch protocol", rule "wait without
- * latches").
+ * The latches of a command's shards (`ctx.held`): taken in ascending order, all or none (rule "latch protocol",
+ * rule "wait without latches").
  */
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
@@ -55,8 +55,8 @@ export class CommandLatches {
   }
 
   /**
-   * Works like `acquire` for a command that waits: if a latch is busy, this thread is woken when it is released. With `priority` the command requests
-   * priority (rule "wait without latches"), or keeps it, until it has its latches.
+   * Works like `acquire` for a command that waits: if a latch is busy, this thread is woken when it is released. With
+   * `priority` the command requests priority (rule "wait without latches"), or keeps it, until it has its latches.
    */
   acquireWaiting(priority: boolean): boolean {
     const { ctx, wanted } = this;

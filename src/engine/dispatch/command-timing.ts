@@ -4,21 +4,21 @@
  *
  * Two readings of the clock cost as much as a small command, so not every call is timed:
  *
- *   exact    All calls of a command that is not *quick* (Redis's flag `fast`, or `isQuick` in its specification), and all calls that
- *            waited. The first WARM_CALLS of a quick command, also after CONFIG RESETSTAT. All calls while `slowlog-log-slower-than` is
- *            below ALL_BELOW_MICROS, or while the thread is alert.
+ *   exact    All calls of a command that is not *quick* (Redis's flag `fast`, or `isQuick` in its specification), and
+ *            all calls that waited. The first WARM_CALLS of a quick command, also after CONFIG RESETSTAT. All calls
+ *            while `slowlog-log-slower-than` is below ALL_BELOW_MICROS, or while the thread is alert.
  *   sampled  One call in SAMPLE_EVERY of a quick command; it represents the others in the statistics.
- *   segment  The commands of a batch between two readings of the clock (Connection). The time that no timed command took was spent in
- *            untimed commands or in parsing. If it exceeds the limit of SLOWLOG or LATENCY, a quick command was slow. If the segment had
- *            one command, that is recorded; else the slow one is unknown, and the thread is *alert* for ALERT_MS: it times every call, so
- *            that it records the next slow one.
+ *   segment  The commands of a batch between two readings of the clock (Connection). The time that no timed command
+ *            took was spent in untimed commands or in parsing. If it exceeds the limit of SLOWLOG or LATENCY, a quick
+ *            command was slow. If the segment had one command, that is recorded; else the slow one is unknown, and the
+ *            thread is *alert* for ALERT_MS: it times every call, so that it records the next slow one.
  *
  * The time of a command does not include waiting for a latch or for another thread.
  *
- * Invariant 1: countdown[command id] is the number of calls until the next timed one; 0 if all calls are timed. An untimed call costs one
- *              decrement.
- * Invariant 2: an exact call counts once, a sample for all untimed calls. Otherwise slow calls, which are timed more often, would raise the
- *   mean.
+ * Invariant 1: countdown[command id] is the number of calls until the next timed one; 0 if all calls are timed. An
+ *              untimed call costs one decrement.
+ * Invariant 2: an exact call counts once, a sample for all untimed calls. Otherwise slow calls, which are timed more
+ *              often, would raise the mean.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -270,7 +270,10 @@ export class CommandTiming {
     this.choosePeriods();
   }
 
-  /** Ends the segment and returns the uptime in ms. `id` is the id of its last command if `args` still has that one, otherwise -1. */
+  /**
+   * Ends the segment and returns the uptime in ms. `id` is the id of its last command if `args` still has that one,
+   * otherwise -1.
+   */
   closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
     const now = this.uptimeMs();
     this.endAlertIfDue(now);

@@ -98,7 +98,10 @@ export interface Engine {
   readonly localExpiries: LocalExpiries;
   /** Lets `placement` decide about all commands. A feature calls it before the first one runs. */
   usePlacement(placement: Placement): void;
-  /** Notes all replies in `ledger`, and holds what a transaction publishes until its commit. A feature calls it before the first command. */
+  /**
+   * Notes all replies in `ledger`, and holds what a transaction publishes until its commit. A feature calls it before
+   * the first command.
+   */
   useLedger(ledger: ReplyLedger): void;
 }
 
@@ -208,7 +211,8 @@ export function createWorker(deps: WorkerDeps): Engine {
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {
     ...deps.facts,
-    // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader decides.
+    // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader
+    // decides.
     overMemory: () => executor.memory.isRefusing() && ctx.placement?.leadsAny !== false,
     refuseGrowth: () => ctx.placement?.refuseGrowth() ?? null,
   };

@@ -6,8 +6,9 @@
  *                  ▼ paused                                        ▼
  *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
  *
- * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run in order. It is
- *              in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, a feature, or with the acceptor.
+ * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run
+ *              in order. It is in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, a
+ *              feature, or with the acceptor.
  */
 
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
@@ -303,7 +304,10 @@ export class Dispatcher {
     return this.replies.refuse(session, command, error, this.reply.pos);
   }
 
-  /** Redirects a command to another node. Errors of form and rights come first: a stranger must not learn the addresses of the nodes. */
+  /**
+   * Redirects a command to another node. Errors of form and rights come first: a stranger must not learn the addresses
+   * of the nodes.
+   */
   private redirect(session: Session, command: Command, args: Args, start: number): Verdict {
     const refusal = refuseByForm(session, command, args);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
@@ -311,7 +315,10 @@ export class Dispatcher {
     return this.replies.redirect(session, command, this.placement!.error, start);
   }
 
-  /** Parks a request that the placement holds or must confirm. It runs from WaitingCommands, which keeps these checks off the usual path. */
+  /**
+   * Parks a request that the placement holds or must confirm. It runs from WaitingCommands, which keeps these checks
+   * off the usual path.
+   */
   private hold(session: Session, command: Command, args: Args): typeof PARKED {
     this.waiting.add(session, command, args, session.tracking !== null && this.consumeTrackingChoice(session));
     return PARKED;
@@ -502,7 +509,10 @@ export class Dispatcher {
     this.transport.publish();
   }
 
-  /** Ends the waiting of the clients that were served. Those of this worker run their next commands at once, which can serve others. */
+  /**
+   * Ends the waiting of the clients that were served. Those of this worker run their next commands at once, which can
+   * serve others.
+   */
   private notifyServed(): void {
     const { outgoing } = this.blocked;
     if (outgoing.length === 0 || this.isNotifying) return;
@@ -517,7 +527,8 @@ export class Dispatcher {
   }
 
   /**
-   * Handles messages of other workers and retries commands that wait. Call it when this thread is woken. Returns true if there is more to do.
+   * Handles messages of other workers and retries commands that wait. Call it when this thread is woken. Returns true
+   * if there is more to do.
    */
   poll(): boolean {
     this.transport.receive(this.onMessage);

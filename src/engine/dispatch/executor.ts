@@ -4,12 +4,12 @@
  *   execute ──► latches ──► is the state still the one that the gate saw? ──► runCommand ──► publish ──► release
  *                                                      reserve memory, run the handler, signal keys, stage effects
  *
- * Every data command goes through `runCommand`: also those of pipelines (pipeline-batch.ts), of EXEC and scripts (atomic-batch.ts), and of
- * blocked clients (ready-keys.ts).
+ * Every data command goes through `runCommand`: also those of pipelines (pipeline-batch.ts), of EXEC and scripts
+ * (atomic-batch.ts), and of blocked clients (ready-keys.ts).
  *
  * Invariant 1: `execute` returns with no latch held, also after an error of the handler.
- * Invariant 2: if a handler fails after its first change, the shard is unusable and the process ends (rule "half a change ends the
- *              process").
+ * Invariant 2: if a handler fails after its first change, the shard is unusable and the process ends
+ *              (rule "half a change ends the process").
  */
 
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -75,7 +75,10 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   batch?: BatchEffects;
   /** The memory budget, which the executors of a thread share. */
   memory: MemoryBudget;
-  /** Wakes this thread when the journal has caught up. `positions` has pairs of shard and position that must be synced soon. */
+  /**
+   * Wakes this thread when the journal has caught up. `positions` has pairs of shard and position that must be synced
+   * soon.
+   */
   awaitJournal: (positions?: readonly number[]) => void;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
@@ -164,8 +167,9 @@ export class Executor {
   }
 
   /**
-   * Works like `execute` for a command that waits: after BUSY this thread is woken when the command should be tried again. `priority` means that the
-   * command has waited so long that it requests priority for its latches. One command of a thread at a time may do so.
+   * Works like `execute` for a command that waits: after BUSY this thread is woken when the command should be tried
+   * again. `priority` means that the command has waited so long that it requests priority for its latches. One command
+   * of a thread at a time may do so.
    */
   executeWaiting(
     command: Command,
@@ -219,14 +223,18 @@ export class Executor {
 
   // ---- the common path of all commands
 
-  /** Notes that the operation has latched this shard, so that its replies may have to wait for the shard's journal. Call it after `ctx.begin`. */
+  /**
+   * Notes that the operation has latched this shard, so that its replies may have to wait for the shard's journal. Call
+   * it after `ctx.begin`.
+   */
   touch(shard: number): void {
     this.batch.touch(shard, this.shown.atStart(shard));
   }
 
   /**
-   * Runs a command whose shards are latched, after `ctx.begin`: reserves memory, runs the handler, signals the keys that it has changed and
-   * read, and stages its effects. If the handler throws before its first change, the reply is an error.
+   * Runs a command whose shards are latched, after `ctx.begin`: reserves memory, runs the handler, signals the keys
+   * that it has changed and read, and stages its effects. If the handler throws before its first change, the reply is
+   * an error.
    */
   runCommand(command: Command, args: Args, reply: ReplyWriter): void {
     const { ctx, large } = this;
@@ -272,8 +280,9 @@ export class Executor {
   }
 
   /**
-   * Reserves memory for all arguments in each held shard, and space in the journal. Commands with the flag `denyoom` leave EMERGENCY_BYTES
-   * to the others; a command that only frees memory runs without a reservation. On failure it returns false, and `capacityError` has the error.
+   * Reserves memory for all arguments in each held shard, and space in the journal. Commands with the flag `denyoom`
+   * leave EMERGENCY_BYTES to the others; a command that only frees memory runs without a reservation. On failure it
+   * returns false, and `capacityError` has the error.
    */
   private reserve(command: Command, args: Args): boolean {
     const ctx = this.ctx;
@@ -307,8 +316,8 @@ export class Executor {
   }
 
   /**
-   * Returns true if a client's arguments exceed maxmemory, or one of them the memory rule of the key before it. Storing that would evict all other
-   * keys, and then its own.
+   * Returns true if a client's arguments exceed maxmemory, or one of them the memory rule of the key before it. Storing
+   * that would evict all other keys, and then its own.
    */
   private neverFits(command: Command, args: Args, frameBytes: number): boolean {
     const { ctx, router } = this;
@@ -331,11 +340,13 @@ export class Executor {
   }
 
   /**
-   * Marks the held shards as unusable and ends the process, because a command failed after its first change (rule "half a change ends the process").
+   * Marks the held shards as unusable and ends the process, because a command failed after its first change
+   * (rule "half a change ends the process").
    */
   poison(error: unknown): never {
     const ctx = this.ctx;
-    // The caller of a replay ends the process with the name of the record. At this mark, the acceptor could do so first and without it.
+    // The caller of a replay ends the process with the name of the record. At this mark, the acceptor could do so first
+    // and without it.
     if (!ctx.replaysRecords) for (let i = 0; i < ctx.heldCount; i++) this.headers[ctx.held[i]].i32[SHARD.poisoned] = 1;
     this.fail(error);
   }
@@ -349,8 +360,8 @@ export class Executor {
   // ---- notification of changed and read keys
 
   /**
-   * If the command has changed data but signalled no key, signals all of its keys: clients that watch one of them must be notified.
-   * `before` is the number of signalled keys before the command.
+   * If the command has changed data but signalled no key, signals all of its keys: clients that watch one of them must
+   * be notified. `before` is the number of signalled keys before the command.
    */
   private signalUnsignalled(command: Command, args: Args, before: number): void {
     const { ctx, router } = this;
@@ -362,7 +373,10 @@ export class Executor {
     }
   }
 
-  /** Tracks the keys that the command has read, for client-side caching (rule "one order for pushes", rule "durable before visible"). */
+  /**
+   * Tracks the keys that the command has read, for client-side caching (rule "one order for pushes",
+   * rule "durable before visible").
+   */
   private recordReads(command: Command, args: Args, reads: ReadTracking): void {
     if ((command.flagBits & READONLY) === 0) return;
     const { ctx, router } = this;
@@ -385,7 +399,8 @@ export class Executor {
   }
 
   /**
-   * Lets the durability rule of each key decide whether the reply waits for a sync (rule "durable before visible", rule "durability by key").
+   * Lets the durability rule of each key decide whether the reply waits for a sync (rule "durable before visible",
+   * rule "durability by key").
    */
   private touchRuled(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
@@ -396,7 +411,10 @@ export class Executor {
 
   // ---- time
 
-  /** Returns the time of the command, which is never before the last one of its shards (rule "time per shard"). The latches must be held. */
+  /**
+   * Returns the time of the command, which is never before the last one of its shards (rule "time per shard"). The
+   * latches must be held.
+   */
   enterShards(): number {
     const { f64s } = this;
     const { held, heldCount } = this.ctx;
@@ -417,7 +435,10 @@ export class Executor {
     return this.ctx.replaysRecords && !this.ctx.obeysUpstream;
   }
 
-  /** Continues enterShards if a shard's time is far from the clock of the batch: the shard was idle, the batch is old, or the clock was set. */
+  /**
+   * Continues enterShards if a shard's time is far from the clock of the batch: the shard was idle, the batch is old,
+   * or the clock was set.
+   */
   private enterByClock(): number {
     const { ctx, time } = this;
     const now = time.advanceHeld();
@@ -437,8 +458,9 @@ export class Executor {
   }
 
   /**
-   * Returns true if an operation whose shards are ahead of the clock must wait, at the unix time `now`. A write must, because its expiry times would
-   * count from the old time. After true the caller releases the latches, and this thread will be woken.
+   * Returns true if an operation whose shards are ahead of the clock must wait, at the unix time `now`. A write must,
+   * because its expiry times would count from the old time. After true the caller releases the latches, and this thread
+   * will be woken.
    */
   waitsForTime(writes: boolean, now: number): boolean {
     if (this.time.appliesRecords || !(writes || this.time.hidesLiveKeys(now))) return false;
@@ -452,7 +474,8 @@ export class Executor {
     const clock = this.usageBits();
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
-      // The time changes once a millisecond. A store would take the cache line from the other workers with every command.
+      // The time changes once a millisecond. A store would take the cache line from the other workers with every
+      // command.
       if (f64s[shard][NEWEST_MS] !== now) f64s[shard][NEWEST_MS] = now;
       ctx.spaces[shard].clock = clock;
     }
@@ -467,8 +490,9 @@ export class Executor {
   // ---- what may have changed since the gate
 
   /**
-   * Returns true if writes must wait for a journal, because too much is not written yet (rule "nothing fails under a latch"), or not synced for too
-   * long (rule "written before the reply"). Tries to write first.
+   * Returns true if writes must wait for a journal, because too much is not written yet
+   * (rule "nothing fails under a latch"), or not synced for too long (rule "written before the reply"). Tries to write
+   * first.
    */
   journalLags(): boolean {
     const { held, heldCount, records } = this.ctx;
@@ -482,12 +506,18 @@ export class Executor {
     return false;
   }
 
-  /** Has this thread woken when writes can go on, after `journalLags` returned true. A reader of the stream that has caught up wakes all workers unasked. */
+  /**
+   * Has this thread woken when writes can go on, after `journalLags` returned true. A reader of the stream that has
+   * caught up wakes all workers unasked.
+   */
   awaitSinks(): void {
     if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
   }
 
-  /** Returns true if the state is still the one that the gate saw (rule "decide under the latch"). Otherwise it releases the latches. */
+  /**
+   * Returns true if the state is still the one that the gate saw (rule "decide under the latch"). Otherwise it releases
+   * the latches.
+   */
   checkState(): boolean {
     if (this.isStateUnchanged() && (this.guard === null || this.guard())) return true;
     this.latching.release();
@@ -498,7 +528,9 @@ export class Executor {
     return this.stateWords[PROCESS.state] === this.gateBits;
   }
 
-  /** Releases the latches, because blocked clients must be served first in a held shard (rule "serve before release"). */
+  /**
+   * Releases the latches, because blocked clients must be served first in a held shard (rule "serve before release").
+   */
   giveWay(): Verdict {
     this.latching.release();
     return GATE;
@@ -515,8 +547,8 @@ export class Executor {
   }
 
   /**
-   * Allocates private blocks for long values under the latches, releases the latches, and copies the values. If memory is short, the
-   * command replies with the error later. Returns false if checkState does.
+   * Allocates private blocks for long values under the latches, releases the latches, and copies the values. If memory
+   * is short, the command replies with the error later. Returns false if checkState does.
    */
   private copyLargeValues(command: Command, args: Args, db: number): boolean {
     const { ctx, huge } = this;

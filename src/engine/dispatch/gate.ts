@@ -1,6 +1,6 @@
 /**
- * The checks before a command runs, in the order of Redis: unknown command, arity, authentication, memory, state of the server. Handlers
- * repeat none of them. A waiting command passes the checks of the state again.
+ * The checks before a command runs, in the order of Redis: unknown command, arity, authentication, memory, state of the
+ * server. Handlers repeat none of them. A waiting command passes the checks of the state again.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -75,15 +75,18 @@ export function refuseByForm(session: Session, command: CommandInfo | null, args
 }
 
 /**
- * Returns true if the arguments are too big for the heap. Commands about the connection or the server make strings of their arguments. Data commands
- * do not, and scripts count their own memory.
+ * Returns true if the arguments are too big for the heap. Commands about the connection or the server make strings of
+ * their arguments. Data commands do not, and scripts count their own memory.
  */
 function exceedsHeap(command: CommandInfo, args: Args): boolean {
   if (!command.hasSessionHandler || command.isScript) return false;
   return args.ends[args.count - 1] - args.starts[0] + args.count * ARGUMENT_HEAP_BYTES > HEAP_SHARE.request;
 }
 
-/** Returns the error or null. With RESP2, a client with subscriptions can run few commands, because replies would look like messages. */
+/**
+ * Returns the error or null. With RESP2, a client with subscriptions can run few commands, because replies would look
+ * like messages.
+ */
 export function refuseToSubscriber(session: Session, command: CommandInfo): string | null {
   if (session.resp === 3 || command.spec.forSubscribers === true) return null;
   return `ERR Can't execute '${command.fullName}': ${ONLY_SUBSCRIBERS}`;
@@ -97,14 +100,20 @@ export function refuseToStreamReader(command: CommandInfo): string | null {
     : "ERR Replica can't interact with the keyspace";
 }
 
-/** Clears the role from the state bits while a request waits for its slot: a replica holds the slots that it has won until it is their master. */
+/**
+ * Clears the role from the state bits while a request waits for its slot: a replica holds the slots that it has won
+ * until it is their master.
+ */
 export function whileSlotWaits(bits: number): number {
   return bits & ~(STATE.readOnly | STATE.stale);
 }
 
-/** Runs the checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null. */
+/**
+ * Runs the checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null.
+ */
 export function refuseByState(command: CommandInfo, facts: GateFacts, bits: number): string | null {
-  // This includes commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are replayed.
+  // This includes commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are
+  // replayed.
   if (refusesFor(STATE.loading, bits) && command.hasDataHandler) return LOADING;
   if ((bits & DISK_BITS) !== 0 && command.spec.reportsDiskErrors === true) {
     const refusal = diskRefusal(facts, bits);
@@ -143,7 +152,10 @@ function refusesFor(loadingBit: number, bits: number): boolean {
   return (bits & loadingBit) !== 0 && !waitsForLoad(bits);
 }
 
-/** Returns true if commands wait for a brief load. They do not during a slow script: its thread would not resume a waiting SCRIPT KILL. */
+/**
+ * Returns true if commands wait for a brief load. They do not during a slow script: its thread would not resume a
+ * waiting SCRIPT KILL.
+ */
 function waitsForLoad(bits: number): boolean {
   return (bits & (STATE.briefLoad | BUSY_BITS)) === STATE.briefLoad;
 }
@@ -160,8 +172,8 @@ function diskRefusal(facts: GateFacts, bits: number): string | null {
 }
 
 /**
- * Returns the error that replaces the reply to a write which has run, but is not on disk. Its code is not MISCONF, because that means that the
- * command has not run and can be sent again.
+ * Returns the error that replaces the reply to a write which has run, but is not on disk. Its code is not MISCONF,
+ * because that means that the command has not run and can be sent again.
  */
 export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;

@@ -1,6 +1,6 @@
 /**
- * Charges timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS with a high SAMPLE ratio). The same timings make the load of
- * the shards in INFO. An untimed command costs nothing here.
+ * Charges timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS with a high SAMPLE ratio). The same
+ * timings make the load of the shards in INFO. An untimed command costs nothing here.
  *
  * Invariant: a sample counts for all calls that it represents, so the sums are estimates without a bias.
  */
@@ -45,15 +45,18 @@ export class LoadSamples {
   }
 
   /**
-   * Returns the number of calls between two samples, SAMPLE_EVERY - 1 on average. A fixed number would always meet the same key of a client that uses
-   * keys in turn.
+   * Returns the number of calls between two samples, SAMPLE_EVERY - 1 on average. A fixed number would always meet the
+   * same key of a client that uses keys in turn.
    */
   nextGap(): number {
     this.random = (Math.imul(this.random, 1664525) + 1013904223) | 0;
     return SAMPLE_EVERY / 2 + ((this.random >>> 16) % (SAMPLE_EVERY - 1));
   }
 
-  /** Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped here. */
+  /**
+   * Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped
+   * here.
+   */
   record(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
     let calls = SAMPLE_EVERY;
     if (exact && (micros >= LONG_MICROS * args.count || this.firstCallsLeft > 0)) {

@@ -1,6 +1,6 @@
 /**
- * Keys with an expiry time that clients of a writable replica have written. The master does not know them, so the replica removes them itself.
- * Each thread keeps the keys that it has changed.
+ * Keys with an expiry time that clients of a writable replica have written. The master does not know them, so the
+ * replica removes them itself. Each thread keeps the keys that it has changed.
  */
 
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -56,7 +56,8 @@ export class LocalExpiries {
   sweep(clockMs: number): void {
     this.isBehind = false;
     if (this.expiries.size === 0) return;
-    // After a step back of the clock, what the old time has expired must go before the shards follow (rule "time per shard").
+    // After a step back of the clock, what the old time has expired must go before the shards follow
+    // (rule "time per shard").
     const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
     // A master expires all keys itself.
     if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.expiries.clear();

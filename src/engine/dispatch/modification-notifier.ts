@@ -1,6 +1,6 @@
 /**
- * Notifies clients of changed keys: WATCH, blocked clients, then subscribers and client-side caches. Runs under the latches of the
- * operation, after its effects are published, and never blocks.
+ * Notifies clients of changed keys: WATCH, blocked clients, then subscribers and client-side caches. Runs under the
+ * latches of the operation, after its effects are published, and never blocks.
  */
 
 import { HASH_EVENT, type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';

@@ -11,8 +11,8 @@ import { appendMonitorLine } from '../pubsub/monitor-lines.ts';
 const HIDDEN = FLAG.skip_monitor | FLAG.admin;
 
 /**
- * Shows a command to MONITOR. `byScript` is true if a script calls it. As in Redis, EVAL itself is shown before its calls, although it has the flag
- * skip_monitor.
+ * Shows a command to MONITOR. `byScript` is true if a script calls it. As in Redis, EVAL itself is shown before its
+ * calls, although it has the flag skip_monitor.
  */
 export function feedMonitors(log: EventLog, session: Session, command: Command, args: Args, byScript = false): void {
   if (((command.flagBits & HIDDEN) !== 0 && !command.isScript) || session.server.loading) return;

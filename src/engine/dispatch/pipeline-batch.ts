@@ -1,17 +1,19 @@
 /**
- * Runs neighbouring commands of a pipeline that use the same shard under one acquisition of its latch. The checks of the gate, the latch
- * and the beginning of a command are done once per batch, because their results cannot change while the latch is held (rule "decide under
- * the latch"). The state word is the exception: a command can use up the snapshot memory. It is checked after each command.
+ * Runs neighbouring commands of a pipeline that use the same shard under one acquisition of its latch. The checks of
+ * the gate, the latch and the beginning of a command are done once per batch, because their results cannot change while
+ * the latch is held (rule "decide under the latch"). The state word is the exception: a command can use up the snapshot
+ * memory. It is checked after each command.
  *
- * Only commands that neither wait nor are refused qualify: plain commands of one key with short arguments, of a client without transaction,
- * subscriptions or tracking, while no client watches keys of the shard, waits for them or subscribes to keyspace events. All others go
- * through `Dispatcher.dispatchCommand` one by one.
+ * Only commands that neither wait nor are refused qualify: plain commands of one key with short arguments, of a client
+ * without transaction, subscriptions or tracking, while no client watches keys of the shard, waits for them or
+ * subscribes to keyspace events. All others go through `Dispatcher.dispatchCommand` one by one.
  *
- * Invariant 1: each command reserves memory, writes records and publishes as if it were alone. All commands of a batch see the same time.
- * Invariant 2: the batch ends if another thread wants the latch, if a long value must be copied, or if the journal falls behind: under the
- *              latch nothing is written to a file, copied at length or waited for.
- * Invariant 3: a batch has at most as many commands as PipelineReader parses at once. With slow commands, all of which are timed, it ends
- *              after the one that passes MAX_MS.
+ * Invariant 1: each command reserves memory, writes records and publishes as if it were alone. All commands of a batch
+ *              see the same time.
+ * Invariant 2: the batch ends if another thread wants the latch, if a long value must be copied, or if the journal
+ *              falls behind: under the latch nothing is written to a file, copied at length or waited for.
+ * Invariant 3: a batch has at most as many commands as PipelineReader parses at once. With slow commands, all of which
+ *              are timed, it ends after the one that passes MAX_MS.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -50,8 +52,8 @@ export interface PipelineHost {
   renew(stateBits: number): void;
   countUse(session: Session, shard: number, commands: number): void;
   /**
-   * Returns true if commands of this shard may run in batches. They may not while clients use MONITOR, near a memory limit, or if another worker
-   * serves the shard.
+   * Returns true if commands of this shard may run in batches. They may not while clients use MONITOR, near a memory
+   * limit, or if another worker serves the shard.
    */
   admitsBatch(shard: number): boolean;
 }
@@ -109,8 +111,8 @@ export class PipelineBatch {
   }
 
   /**
-   * Runs command `from` of the pipeline and as many of the next ones as possible, until the replies pass `stopAt`. There must be a next
-   * one. Returns the number of commands that ran. After 0 the caller dispatches the command.
+   * Runs command `from` of the pipeline and as many of the next ones as possible, until the replies pass `stopAt`.
+   * There must be a next one. Returns the number of commands that ran. After 0 the caller dispatches the command.
    */
   run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
     const { commands, args: all, count } = pipeline;
@@ -138,7 +140,8 @@ export class PipelineBatch {
   }
 
   /**
-   * Runs the commands from `from` on that use `shard`, whose latch is held, and releases the latch. Returns the index of the next command.
+   * Runs the commands from `from` on that use `shard`, whose latch is held, and releases the latch. Returns the index
+   * of the next command.
    */
   private underLatch(session: Session, pipeline: PipelineReader, from: number, stopAt: number, shard: number): number {
     const { commands, args: all, count } = pipeline;
@@ -179,7 +182,10 @@ export class PipelineBatch {
     return i;
   }
 
-  /** Records the statistics of commands `from` to `to` - 1, after the release. The reply of the last one begins at `start`. */
+  /**
+   * Records the statistics of commands `from` to `to` - 1, after the release. The reply of the last one begins at
+   * `start`.
+   */
   private finish(
     session: Session,
     pipeline: PipelineReader,
@@ -211,7 +217,10 @@ export class PipelineBatch {
     );
   }
 
-  /** Returns true if the placement and the user's rights allow the command. If not, it is left to the dispatcher, which refuses it. */
+  /**
+   * Returns true if the placement and the user's rights allow the command. If not, it is left to the dispatcher, which
+   * refuses it.
+   */
   private isAllowed(session: Session, command: Command, args: Args): boolean {
     if (this.host.placement?.admitsBatch(session, command, args.keySlot) === false) return false;
     return this.restricted === null || mayRun(this.restricted, command, args, session.db);
@@ -239,7 +248,10 @@ export class PipelineBatch {
     );
   }
 
-  /** Takes the latch and begins the batch. Returns false if the latch is busy, or the commands need more than a batch does for them. */
+  /**
+   * Takes the latch and begins the batch. Returns false if the latch is busy, or the commands need more than a batch
+   * does for them.
+   */
   private open(session: Session, shard: number, args: Args): boolean {
     const { executor, ctx } = this;
     ctx.held[0] = shard;

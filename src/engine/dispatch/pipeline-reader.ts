@@ -1,8 +1,8 @@
 /**
  * Parses the next commands of a pipeline and prefetches the memory of their keys, before the first of them runs.
  *
- * Invariant 1: commands behind the first are parsed only if no command can change how they are parsed: the client is authenticated. An
- *              incomplete or malformed command is parsed again when its turn comes.
+ * Invariant 1: commands behind the first are parsed only if no command can change how they are parsed: the client is
+ *              authenticated. An incomplete or malformed command is parsed again when its turn comes.
  */
 
 import { Args } from '../../resp/args.ts';
@@ -72,8 +72,9 @@ export class PipelineReader {
   }
 
   /**
-   * Parses the first command in buf[pos, end) and, if it is complete, as many more as fit. `db` is the client's database. Returns the
-   * result of RequestReader.read for the first. `expected` is the client's last result of `expect`, which may be out of date.
+   * Parses the first command in buf[pos, end) and, if it is complete, as many more as fit. `db` is the client's
+   * database. Returns the result of RequestReader.read for the first. `expected` is the client's last result of
+   * `expect`, which may be out of date.
    */
   read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
     const { args, commands, ends, table } = this;
@@ -103,8 +104,8 @@ export class PipelineReader {
   }
 
   /**
-   * Parses a command in buf[start, end) that will run in this turn, and notes its key for `prefetchExpected`. The bytes may be anything, and
-   * must not change until it has run or `forgetExpected` is called. Returns the number for `read`.
+   * Parses a command in buf[start, end) that will run in this turn, and notes its key for `prefetchExpected`. The bytes
+   * may be anything, and must not change until it has run or `forgetExpected` is called. Returns the number for `read`.
    */
   expect(buf: Buffer, start: number, end: number, db: number): number {
     const { expectedReader: reader, expectedCount: index, executor } = this;

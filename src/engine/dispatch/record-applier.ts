@@ -1,6 +1,7 @@
 /**
- * Runs records: commands that have run elsewhere or earlier, so that no gate may refuse them. Journals, files of Redis, a master's stream, a
- * keeper's log and an imported slot all pass here. Only this class sets the flags that tell the command context so.
+ * Runs records: commands that have run elsewhere or earlier, so that no gate may refuse them. Journals, files of Redis,
+ * a master's stream, a keeper's log and an imported slot all pass here. Only this class sets the flags that tell the
+ * command context so.
  *
  * The caller reads the records, decides what an error reply means, and says when to try again.
  */
@@ -16,7 +17,10 @@ import { continueBuild } from './waiting/long-payloads.ts';
 
 /** Where the records come from. It decides which clock they see, and who else gets them. */
 export interface RecordSource {
-  /** True if they are stored already, so that the executor has no sinks and serves no client. Otherwise it is that of the clients. */
+  /**
+   * True if they are stored already, so that the executor has no sinks and serves no client. Otherwise it is that of
+   * the clients.
+   */
   readonly isStored: boolean;
   /** True if another server decides when keys expire. Otherwise none expires, because the clock is at 0. */
   readonly isFollowed: boolean;
@@ -42,7 +46,10 @@ export class RecordApplier {
   /** The limit for clients, while a turn has lifted it. */
   private clientBulkBytes = 0;
 
-  /** With a stored source, `executor` applies records from now on. Otherwise it does so between `beginTurn` and `endTurn`. */
+  /**
+   * With a stored source, `executor` applies records from now on. Otherwise it does so between `beginTurn` and
+   * `endTurn`.
+   */
   constructor(executor: Executor, source: RecordSource) {
     this.executor = executor;
     this.source = source;
@@ -67,8 +74,8 @@ export class RecordApplier {
   }
 
   /**
-   * Finds the shards of a record, whose command is null if it is unknown. A record of one shard's journal names that `shard`. Returns null if
-   * it can run, or else why not.
+   * Finds the shards of a record, whose command is null if it is unknown. A record of one shard's journal names that
+   * `shard`. Returns null if it can run, or else why not.
    */
   route(command: Command | null, args: Args, db: number, shard: number): string | null {
     const { ctx, router } = this.executor;
@@ -82,8 +89,8 @@ export class RecordApplier {
   }
 
   /**
-   * Runs a routed record under its latches. `build` has the value of its long payload, if that was built ahead. Returns DONE, BUSY or GATE.
-   * After BUSY this thread will be woken, except for a file, whose loader tries again by itself.
+   * Runs a routed record under its latches. `build` has the value of its long payload, if that was built ahead. Returns
+   * DONE, BUSY or GATE. After BUSY this thread will be woken, except for a file, whose loader tries again by itself.
    */
   apply(
     command: Command,
@@ -101,7 +108,9 @@ export class RecordApplier {
     return outcome;
   }
 
-  /** Runs a routed record under latches that the caller holds, as the next command of the operation that it has begun. */
+  /**
+   * Runs a routed record under latches that the caller holds, as the next command of the operation that it has begun.
+   */
   applyHeld(command: Command, args: Args, db: number, reply: ReplyWriter, build: PayloadBuild | null): void {
     const { executor } = this;
     executor.ctx.beginNextOfBatch(args, db, false);
@@ -112,8 +121,9 @@ export class RecordApplier {
   }
 
   /**
-   * Builds the value of a long RESTORE in steps, each under the latch of its shard, so that clients need not wait for all of it. `mayGoOn` is
-   * asked after each step. Returns DONE, BUSY (this thread will be woken), or GATE if `mayGoOn` has ended the turn.
+   * Builds the value of a long RESTORE in steps, each under the latch of its shard, so that clients need not wait for
+   * all of it. `mayGoOn` is asked after each step. Returns DONE, BUSY (this thread will be woken), or GATE if `mayGoOn`
+   * has ended the turn.
    */
   buildAhead(build: PayloadBuild, priority: boolean, mayGoOn: () => boolean): Verdict {
     const { executor } = this;

@@ -1,4 +1,7 @@
-/** Says why a record of a journal or of a keeper's log cannot be applied, in the same words for a start, a follower and `skein check`. */
+/**
+ * Says why a record of a journal or of a keeper's log cannot be applied, in the same words for a start, a follower and
+ * `skein check`.
+ */
 
 import { isError } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
@@ -15,10 +18,15 @@ const MAX_SHOWN_KEYS = 3;
 /** The error of a record whose database, or that of its arguments, is beyond the setting `databases`. */
 export const NO_SUCH_DATABASE = 'DB index is out of range';
 
-/** A record has thrown after its first change. Its latches stay taken, and the data is lost (rule "half a change ends the process"). */
+/**
+ * A record has thrown after its first change. Its latches stay taken, and the data is lost
+ * (rule "half a change ends the process").
+ */
 export class HalfAppliedError extends Error {}
 
-/** The `fail` of an executor that runs records. It leaves the end of the process to the caller, who knows the record. */
+/**
+ * The `fail` of an executor that runs records. It leaves the end of the process to the caller, who knows the record.
+ */
 export function failHalfApplied(cause: unknown): never {
   const error = new HalfAppliedError(`internal error: ${isError(cause) ? cause.message : String(cause)}`);
   // A crash report must show where the bug is.
@@ -32,7 +40,10 @@ export function takeReplyError(reply: ReplyWriter): string | null {
   return error;
 }
 
-/** Returns one line such as `LSET "list" in database 1: ERR no such key`. Values are left out, because they may be secret. So are keys, if user data is hidden. */
+/**
+ * Returns one line such as `LSET "list" in database 1: ERR no such key`. Values are left out, because they may be
+ * secret. So are keys, if user data is hidden.
+ */
 export function describeFailedRecord(
   { router, hidesUserData }: Executor,
   command: Command | null,

@@ -1,4 +1,6 @@
-/** Refuses commands that the user of a client may not run. It is needed only for restricted users (User.isUnrestricted). */
+/**
+ * Refuses commands that the user of a client may not run. It is needed only for restricted users (User.isUnrestricted).
+ */
 
 import type { Args } from '../../resp/args.ts';
 import { MAX_OBJECT_BYTES } from '../acl/acl-log.ts';
@@ -40,14 +42,20 @@ export function refuseByRights(session: Session, command: CommandInfo, args: Arg
   return refuse(session, command, args, nextDatabase(session), NO_PERMISSION);
 }
 
-/** Works like refuseByRights for a command that a script calls. The node of a relayed client cannot see that call, so its rights are checked here. */
+/**
+ * Works like refuseByRights for a command that a script calls. The node of a relayed client cannot see that call, so
+ * its rights are checked here.
+ */
 export function refuseInScript(session: Session, command: CommandInfo, args: Args): string | null {
   const { user, scriptUser, db } = session;
   const error = user.isUnrestricted ? null : refuse(session, command, args, db, IN_SCRIPT);
   return error ?? (scriptUser === null ? null : refuse(session, command, args, db, IN_SCRIPT, scriptUser));
 }
 
-/** Works like refuseByRights for a command of EXEC that runs in database `db`: the rights may have changed since it was queued. */
+/**
+ * Works like refuseByRights for a command of EXEC that runs in database `db`: the rights may have changed since it was
+ * queued.
+ */
 export function refuseInExec(session: Session, command: CommandInfo, args: Args, db: number): string | null {
   return refuse(session, command, args, db, IN_EXEC);
 }
@@ -74,7 +82,10 @@ function refuse(
   return wording(user, command, denial);
 }
 
-/** Returns the error for keys that the command does not name, or null. As in Redis, the command words it itself, and ACL LOG does not show it. */
+/**
+ * Returns the error for keys that the command does not name, or null. As in Redis, the command words it itself, and ACL
+ * LOG does not show it.
+ */
 function unnamedKeysError(command: CommandInfo, args: Args, denial: number): string | null {
   return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;
 }

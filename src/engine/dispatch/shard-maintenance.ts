@@ -1,6 +1,6 @@
 /**
- * Periodic work on shards: removes expired keys, earliest expiry time first, frees dropped values, and continues the rehashing of tables. Runs
- * in slices under the latch, and skips a shard whose latch is busy.
+ * Periodic work on shards: removes expired keys, earliest expiry time first, frees dropped values, and continues the
+ * rehashing of tables. Runs in slices under the latch, and skips a shard whose latch is busy.
  */
 
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
@@ -18,7 +18,10 @@ const STEPS_PER_SLICE = 32;
 const TICK_BUDGET_MS = 1;
 /** The max duration while a shard is ahead of the clock: its writes wait until all expired keys are deleted. */
 const AHEAD_BUDGET_MS = 10;
-/** An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps its expiry time. */
+/**
+ * An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps
+ * its expiry time.
+ */
 const HIDDEN_DELAY_MS = 1000;
 
 export interface ShardMaintenanceDeps {
@@ -30,7 +33,10 @@ export interface ShardMaintenanceDeps {
   owns: (shard: number) => boolean;
   /** Returns true if the shard's owner is stuck (rule "stuck workers"). */
   isAbandoned: (shard: number) => boolean;
-  /** Gives the pool back the free pages that a shard's journal and snapshot store hold. It is called under the shard's latch. */
+  /**
+   * Gives the pool back the free pages that a shard's journal and snapshot store hold. It is called under the shard's
+   * latch.
+   */
   trimLogs?: (shard: number) => void;
   /** The shared words of the process, indexed by PROCESS. */
   process: Int32Array;
@@ -49,7 +55,10 @@ export class ShardMaintenance {
     this.deps = deps;
   }
 
-  /** Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns true if there is more to do at once. */
+  /**
+   * Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns
+   * true if there is more to do at once.
+   */
   tick(nowMs: number): boolean {
     const { latches, owns, isAbandoned, uptimeMs, time } = this.deps;
     const beganMs = uptimeMs();
@@ -70,7 +79,8 @@ export class ShardMaintenance {
   }
 
   /**
-   * Returns the earliest expiry time in the owned shards in unix ms, or 0 if a latch is busy. It reads all databases, so it is meant for idle mode.
+   * Returns the earliest expiry time in the owned shards in unix ms, or 0 if a latch is busy. It reads all databases,
+   * so it is meant for idle mode.
    */
   nextExpiry(): number {
     const { ctx, latches, owns, process } = this.deps;
@@ -87,7 +97,10 @@ export class ShardMaintenance {
     return next;
   }
 
-  /** Maintains a shard for one slice. Returns true if there is more to do, and false if there is not or the latch is busy. */
+  /**
+   * Maintains a shard for one slice. Returns true if there is more to do, and false if there is not or the latch is
+   * busy.
+   */
   private slice(shard: number, nowMs: number): boolean {
     const { ctx, headers, latches, process, time } = this.deps;
     // Keys must not expire before all records are replayed: a later record can remove the expiry time.
@@ -114,7 +127,8 @@ export class ShardMaintenance {
     else estimateLifetimes(ks, headers[shard], now);
     const { blocks } = ctx.versions!.shards[shard];
     const collected = blocks.collect(STEPS_PER_SLICE);
-    // Freed memory would be kept for a snapshot. Only that of a file delays the freeing, because those of connections may never all end.
+    // Freed memory would be kept for a snapshot. Only that of a file delays the freeing, because those of connections
+    // may never all end.
     const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
     ks.arena.trim();

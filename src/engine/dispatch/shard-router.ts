@@ -61,7 +61,10 @@ export class ShardRouter {
     return (ctx.shardOfArg[arg] = this.shards === 1 ? 0 : this.shardOfSlot[slotOf(args.buf, start, end)]);
   }
 
-  /** Stores hash and shard of key argument `arg` in `args`, before the command runs. Returns -1 if the argument is missing or too long. */
+  /**
+   * Stores hash and shard of key argument `arg` in `args`, before the command runs. Returns -1 if the argument is
+   * missing or too long.
+   */
   locateAhead(args: Args, arg: number): number {
     if (arg >= args.count) return -1;
     const start = args.starts[arg];
@@ -73,8 +76,8 @@ export class ShardRouter {
   }
 
   /**
-   * Returns the only shard, SEVERAL_SHARDS, or KEY_TOO_LONG. If the arguments are wrong it returns shard 0, where the handler replies with
-   * the error.
+   * Returns the only shard, SEVERAL_SHARDS, or KEY_TOO_LONG. If the arguments are wrong it returns shard 0, where the
+   * handler replies with the error.
    */
   route(command: CommandInfo, args: Args, db: number): number {
     if (!command.oneKey) return this.routeMany(command, args, db);
@@ -82,7 +85,10 @@ export class ShardRouter {
     return shard < 0 ? shard : this.hold(shard);
   }
 
-  /** Works like `route` for a record of the journal of shard `own`: it applies to that shard only, even if the command uses others. */
+  /**
+   * Works like `route` for a record of the journal of shard `own`: it applies to that shard only, even if the command
+   * uses others.
+   */
   routeReplay(command: CommandInfo, args: Args, db: number, own: number): number {
     if (command.reach === REACH.keys) return this.route(command, args, db);
     if (command.reach === REACH.chosen) this.routeKeys(command, args, db);
@@ -141,7 +147,10 @@ export class ShardRouter {
     return this.shards === 1 ? 0 : SEVERAL_SHARDS;
   }
 
-  /** Returns the number of keys of a command, or -1 if the arguments are wrong. Writes their argument indexes to `keyArgs`. */
+  /**
+   * Returns the number of keys of a command, or -1 if the arguments are wrong. Writes their argument indexes to
+   * `keyArgs`.
+   */
   keysOf(command: CommandInfo, args: Args): number {
     this.ctx.reserveForArgs(args.count);
     if (this.keyArgs.length < args.count) this.keyArgs = new Int32Array(this.ctx.hashes.length);

@@ -1,15 +1,18 @@
 /**
- * Keeps the time of the shards near the system clock, which can be set back (rule "time per shard"). A shard whose time is more than
- * TOLERANCE_MS later than the clock is *ahead*. Its time stands still until it can be lowered without bringing an expired key back.
+ * Keeps the time of the shards near the system clock, which can be set back (rule "time per shard"). A shard whose time
+ * is more than TOLERANCE_MS later than the clock is *ahead*. Its time stands still until it can be lowered without
+ * bringing an expired key back.
  *
  *   master, leader      lowers it when maintenance has deleted all keys and hash fields that the old time has expired
- *   replica, follower   cannot delete. It lowers it when no such key is left, or when the records show that the master will not delete them:
+ *   replica, follower   cannot delete. It lowers it when no such key is left, or when the records show that the master
+ *                       will not delete them:
  *                       the master writes something else, or has deleted nothing for DELETION_TIMEOUT_MS
  *
  * Each executor has one object. The methods need the latches of their shards.
  *
- * Invariant 1: the time of a shard moves by more than TOLERANCE_MS only on a reading of the clock that was taken under its latch. So neither a
- *              single wrong reading, nor one that a batch took before the clock was set, can expire keys.
+ * Invariant 1: the time of a shard moves by more than TOLERANCE_MS only on a reading of the clock that was taken under
+ *              its latch. So neither a single wrong reading, nor one that a batch took before the clock was set, can
+ *              expire keys.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -48,7 +51,10 @@ export class ShardTime {
     this.f64s = f64s;
   }
 
-  /** Brings a shard as near to the clock as it may go, and returns its time. `clockMs` is a recent reading; all are unix ms. */
+  /**
+   * Brings a shard as near to the clock as it may go, and returns its time. `clockMs` is a recent reading; all are unix
+   * ms.
+   */
   advance(shard: number, clockMs: number): number {
     const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= this.toleranceMs;
     this.clockMs = isNear ? clockMs : this.deps.nowMs();
@@ -63,7 +69,10 @@ export class ShardTime {
     return now;
   }
 
-  /** The operation runs records of the master or leader. Those of a slot import do not count: this node is the master of their keys. */
+  /**
+   * The operation runs records of the master or leader. Those of a slot import do not count: this node is the master of
+   * their keys.
+   */
   get appliesRecords(): boolean {
     const { ctx } = this.deps;
     return ctx.obeysUpstream && (ctx.replaysRecords || this.isReplica);
@@ -85,7 +94,10 @@ export class ShardTime {
     return nowMs <= this.targetMs(shard, this.deps.nowMs()) + this.toleranceMs;
   }
 
-  /** Returns true if a read at the unix time `nowMs` would miss a key or field that is alive in a held shard that is not ahead. */
+  /**
+   * Returns true if a read at the unix time `nowMs` would miss a key or field that is alive in a held shard that is not
+   * ahead.
+   */
   hidesLiveKeys(nowMs: number): boolean {
     const { held, heldCount } = this.deps.ctx;
     for (let i = 0; i < heldCount; i++) if (!this.isAhead(held[i]) && this.hasExpired(held[i], nowMs)) return true;
@@ -93,8 +105,9 @@ export class ShardTime {
   }
 
   /**
-   * Must be called before a record of the master or leader changes held shards that may be ahead. A master deletes what its old time has
-   * expired before it writes anything else, so any other record says that the remaining keys are alive.
+   * Must be called before a record of the master or leader changes held shards that may be ahead. A master deletes what
+   * its old time has expired before it writes anything else, so any other record says that the remaining keys are
+   * alive.
    */
   markRecord(command: Command, args: Args): void {
     const { held, heldCount } = this.deps.ctx;

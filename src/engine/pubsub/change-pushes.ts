@@ -1,6 +1,7 @@
 /**
- * Turns changes of keys into keyspace events and invalidations. Runs under the latches of the operation, after its effects are in the
- * journal. Each record names the shard, so it reaches clients only when the change is durable (rule "durable before visible").
+ * Turns changes of keys into keyspace events and invalidations. Runs under the latches of the operation, after its
+ * effects are in the journal. Each record names the shard, so it reaches clients only when the change is durable
+ * (rule "durable before visible").
  *
  * Invariant: a record that no client wants is not appended.
  */
@@ -33,8 +34,9 @@ export class ChangePushes {
   }
 
   /**
-   * Appends the invalidation and the keyspace event for the key bytes[start, end), whose hash is `hash`. `by` is the record of the client that caused
-   * it, or -1. `event` is null if the value changed without a keyspace event. `isInvalidated` says that the operation has just invalidated this key.
+   * Appends the invalidation and the keyspace event for the key bytes[start, end), whose hash is `hash`. `by` is the
+   * record of the client that caused it, or -1. `event` is null if the value changed without a keyspace event.
+   * `isInvalidated` says that the operation has just invalidated this key.
    */
   changed(
     shard: number,

@@ -1,20 +1,22 @@
 /**
- * One log in shared memory for all pushes (rule "one order for pushes"): messages, keyspace events, invalidations, lines of MONITOR.
- * An operation appends its records while it holds its latches. Each worker with listeners reads the log at its own pace.
+ * One log in shared memory for all pushes (rule "one order for pushes"): messages, keyspace events, invalidations,
+ * lines of MONITOR. An operation appends its records while it holds its latches. Each worker with listeners reads the
+ * log at its own pace.
  *
  *   ring      … | record | record | record | …      position p is at byte p % ring size; records wrap at any byte
  *                  ^ a reader's cursor       ^ head
  *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a | bytes b
  *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers | bits of each worker
  *
- * `shard` names the journal that must be durable before clients see the record (rule "durable before visible"). -1 is none, ALL_SHARDS several.
- * EVENT defines `number`, `extra`, a and b for each kind.
+ * `shard` names the journal that must be durable before clients see the record (rule "durable before visible"). -1 is
+ * none, ALL_SHARDS several. EVENT defines `number`, `extra`, a and b for each kind.
  *
- * Invariant 1: `head` and the ring are read and changed under the lock only. It is taken after all latches and held only to copy bytes.
- * Invariant 2: writers never wait for readers. A reader that is more than a ring behind has lost records: read() reports that and continues
- *   at the head.
- * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep, because each writer
- *   wakes the listening workers afterwards (`wakeListeners`).
+ * Invariant 1: `head` and the ring are read and changed under the lock only. It is taken after all latches and held
+ *              only to copy bytes.
+ * Invariant 2: writers never wait for readers. A reader that is more than a ring behind has lost records: read()
+ *              reports that and continues at the head.
+ * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep,
+ *              because each writer wakes the listening workers afterwards (`wakeListeners`).
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -25,19 +27,34 @@ export const EVENT = {
   /** A published message. `a` is the channel and `b` the message. */
   message: 1,
   shardMessage: 2,
-  /** A keyspace event. `number` is the database, `extra` the event and its channels (key-event-records.ts), and `a` the key. */
+  /**
+   * A keyspace event. `number` is the database, `extra` the event and its channels (key-event-records.ts), and `a` the
+   * key.
+   */
   keyEvent: 3,
-  /** A key has changed. `number` is its hash, `extra` the record of the client that changed it or -1, `a` the key, and `b` its database (i32) unless that is 0. */
+  /**
+   * A key has changed. `number` is its hash, `extra` the record of the client that changed it or -1, `a` the key, and
+   * `b` its database (i32) unless that is 0.
+   */
   invalidate: 4,
   /** Every key has changed. */
   invalidateAll: 5,
-  /** A redirected invalidation. `extra` is the id of the receiving client. `a` is a RESP array of keys, or empty for all keys. */
+  /**
+   * A redirected invalidation. `extra` is the id of the receiving client. `a` is a RESP array of keys, or empty for all
+   * keys.
+   */
   redirected: 6,
   /** A line of MONITOR, which is in `a`. */
   monitor: 7,
-  /** The same as `invalidate`, for a key that no prefix covers or that is no longer tracked. `a` is empty: workers know what their clients read. */
+  /**
+   * The same as `invalidate`, for a key that no prefix covers or that is no longer tracked. `a` is empty: workers know
+   * what their clients read.
+   */
   invalidateRead: 8,
-  /** The listeners of the name `a` get no further records and must be closed. `number` is a TOPIC, PREFIX_TOPIC or MONITOR_TOPIC. */
+  /**
+   * The listeners of the name `a` get no further records and must be closed. `number` is a TOPIC, PREFIX_TOPIC or
+   * MONITOR_TOPIC.
+   */
   overrun: 9,
   /** The worker `number` has no capacity for more tracked keys. */
   trackingFull: 10,
@@ -49,7 +66,10 @@ export const MONITOR_TOPIC = -1;
 /** The `shard` of a record that depends on the journals of several shards. */
 export const ALL_SHARDS = -2;
 
-/** What a worker reads the log for. Other workers set `redirects` when they redirect invalidations to its clients; it is never cleared. */
+/**
+ * What a worker reads the log for. Other workers set `redirects` when they redirect invalidations to its clients; it is
+ * never cleared.
+ */
 export const WANT = { subscriptions: 1, tracking: 2, prefixes: 4, monitor: 8, redirects: 16 } as const;
 const WANT_KINDS = 4;
 
@@ -110,14 +130,19 @@ export const READ_MORE = 1;
 /** Records were overwritten before this worker read them. */
 export const READ_LOST = 2;
 
-/** A worker's view of the shared event log. It appends records, and reads them with its own cursor while the worker has listeners. */
+/**
+ * A worker's view of the shared event log. It appends records, and reads them with its own cursor while the worker has
+ * listeners.
+ */
 export class EventLog {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly ring: Buffer;
   private readonly worker: number;
   private readonly wakeWorker: (worker: number) => void;
-  /** The bytes that this thread has appended since it last woke the listeners. Until it does, they may not read at all. */
+  /**
+   * The bytes that this thread has appended since it last woke the listeners. Until it does, they may not read at all.
+   */
   private unannouncedBytes = 0;
   /** The position of the first record that was not shown. It is set when `read` returns READ_LOST. */
   lostFrom = 0;
@@ -144,7 +169,10 @@ export class EventLog {
     return this.ring.length / 2 - RECORD_HEADER_BYTES;
   }
 
-  /** True if one batch of this thread has filled half of the ring, and threatens to overwrite records that nobody could read yet. */
+  /**
+   * True if one batch of this thread has filled half of the ring, and threatens to overwrite records that nobody could
+   * read yet.
+   */
   get isInBurst(): boolean {
     return this.unannouncedBytes > this.ring.length / 2;
   }
@@ -257,7 +285,10 @@ export class EventLog {
     if (start + first < end) from.copy(this.ring, 0, start + first, end);
   }
 
-  /** Wakes all listening workers if this thread has appended records. It is called at the end of a batch, without latches. */
+  /**
+   * Wakes all listening workers if this thread has appended records. It is called at the end of a batch, without
+   * latches.
+   */
   wakeListeners(): void {
     if (this.unannouncedBytes === 0) return;
     this.unannouncedBytes = 0;
@@ -274,7 +305,10 @@ export class EventLog {
     return this.copyStart < this.copyEnd || Atomics.load(this.i32, VERSION) !== this.seenVersion;
   }
 
-  /** Calls `show`, which must not throw, for about 64 KiB of records, oldest first. Returns READ_ALL, READ_MORE or READ_LOST. */
+  /**
+   * Calls `show`, which must not throw, for about 64 KiB of records, oldest first. Returns READ_ALL, READ_MORE or
+   * READ_LOST.
+   */
   read(show: (record: LogRecord) => void): number {
     const version = Atomics.load(this.i32, VERSION);
     const outcome = this.fetch();

@@ -1,6 +1,6 @@
 /**
- * Keyspace events. A record in the event log has database, key and event. The reader turns it into messages on the channels
- * `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
+ * Keyspace events. A record in the event log has database, key and event. The reader turns it into messages on the
+ * channels `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
  */
 
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -43,7 +43,10 @@ export function eventBitsOf(setting: string): number {
   return channels === 0 || bits === channels ? 0 : bits;
 }
 
-/** Appends an event of the key bytes[start, end), if `bits` (from eventBitsOf) include its class and somebody has subscribed to it. */
+/**
+ * Appends an event of the key bytes[start, end), if `bits` (from eventBitsOf) include its class and somebody has
+ * subscribed to it.
+ */
 export function appendKeyEvent(
   registry: SubscriptionRegistry,
   log: EventLog,
@@ -82,8 +85,9 @@ function writeKeyeventChannel(out: ReplyWriter, db: number, name: Buffer): void 
 }
 
 /**
- * Returns true if a worker's node sends an event of this shard for the subscription `name`. Cluster clients subscribe at all nodes and need
- * each event once. They subscribe to the channel of a single key at the node that their map names for the key.
+ * Returns true if a worker's node sends an event of this shard for the subscription `name`. Cluster clients subscribe
+ * at all nodes and need each event once. They subscribe to the channel of a single key at the node that their map names
+ * for the key.
  */
 export function isForNode(share: NodeShare | null, topic: number, name: string, shard: number): boolean {
   if (share === null) return true;

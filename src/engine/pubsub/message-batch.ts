@@ -1,5 +1,6 @@
 /**
- * Published messages for the connections of this thread. Each message is written once, and all subscribers get ranges of the same buffer.
+ * Published messages for the connections of this thread. Each message is written once, and all subscribers get ranges
+ * of the same buffer.
  *
  *   buf   | message | message | message |  the same for RESP3  | message | …
  *         ^ a group: consecutive messages for the same listeners
@@ -86,7 +87,9 @@ export class MessageBatch implements SharedPushes {
     return first < 0 ? -1 : this.begins[first];
   }
 
-  /** Copies the group for RESP3, which differs in the first byte of each message only. Returns the start of the copy. */
+  /**
+   * Copies the group for RESP3, which differs in the first byte of each message only. Returns the start of the copy.
+   */
   private writePushes(end: number): number {
     const { out, start } = this;
     const at = out.pos;

@@ -30,8 +30,8 @@ function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offs
 let isOverrun = false;
 
 /**
- * Appends the line for a command, unless it is too long for the log. `origin` is the address of the client, or 'lua'. In a burst the monitors are
- * closed instead, so that their lines do not overwrite the records of other clients.
+ * Appends the line for a command, unless it is too long for the log. `origin` is the address of the client, or 'lua'.
+ * In a burst the monitors are closed instead, so that their lines do not overwrite the records of other clients.
  */
 export function appendMonitorLine(
   log: EventLog,

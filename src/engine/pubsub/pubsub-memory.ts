@@ -12,7 +12,10 @@ export interface PubsubMemory {
 /** Size of the event log. A worker that lags further behind disconnects its listeners. */
 export const EVENT_LOG_BYTES = 64 * 2 ** 20;
 
-/** Allocates the event log, the registry of subscriptions and the tables of tracked keys. `logBytes` must be a multiple of 8. */
+/**
+ * Allocates the event log, the registry of subscriptions and the tables of tracked keys. `logBytes` must be a multiple
+ * of 8.
+ */
 export function createPubsubMemory(
   workers: number,
   shards: number,

@@ -1,9 +1,11 @@
 /**
- * Pub/sub, client-side caching and MONITOR of one worker: manages subscriptions, and delivers records of the event log to connections.
+ * Pub/sub, client-side caching and MONITOR of one worker: manages subscriptions, and delivers records of the event log
+ * to connections.
  *
- * Invariant 1: pushes leave through the connection's outbox, after the replies before them (rule "durable before visible").
- * Invariant 2: a connection that may have missed a record is closed, or told to empty its cache. So a subscriber that stays connected has
- *   received everything.
+ * Invariant 1: pushes leave through the connection's outbox, after the replies before them
+ *              (rule "durable before visible").
+ * Invariant 2: a connection that may have missed a record is closed, or told to empty its cache. So a subscriber that
+ *              stays connected has received everything.
  */
 
 import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
@@ -24,7 +26,10 @@ import { TransactionMessages } from './transaction-messages.ts';
 const PUSH = 62;
 const ARRAY = 42;
 
-/** A worker's entry point for pushes. It owns the worker's views of the event log, the subscriptions and the tracked keys. */
+/**
+ * A worker's entry point for pushes. It owns the worker's views of the event log, the subscriptions and the tracked
+ * keys.
+ */
 export class PushHub {
   readonly log: EventLog;
   /** Published messages for other nodes, if a feature sends them. They then stay out of the stream of changes. */
@@ -122,7 +127,9 @@ export class PushHub {
     return MAX_NAME_BYTES;
   }
 
-  /** Subscribes to `name` (latin1). A repeated subscription has no effect. Returns false if there is no memory for it. */
+  /**
+   * Subscribes to `name` (latin1). A repeated subscription has no effect. Returns false if there is no memory for it.
+   */
   subscribe(listener: Listener, topic: number, name: string): boolean {
     const subscriptions = (listener.subscriptions ??= new Subscriptions());
     if (subscriptions.byTopic[topic].has(name)) return true;
@@ -283,7 +290,10 @@ export class PushHub {
     this.flush();
   }
 
-  /** Handles the loss of the records from `position` on, which were overwritten. Closes only the clients that one of them was for. */
+  /**
+   * Handles the loss of the records from `position` on, which were overwritten. Closes only the clients that one of
+   * them was for.
+   */
   private handleLoss(position: number): void {
     for (const listener of [...this.listeners])
       if (listener.isMonitor || this.hasMissed(listener, position)) listener.peer?.close();
@@ -345,7 +355,10 @@ export class PushHub {
     if (listeners !== null) this.batch.add(listeners, topic, name, record);
   }
 
-  /** Returns the record's channel. Messages come in runs for one channel, and comparing a name is cheaper than making and hashing its string. */
+  /**
+   * Returns the record's channel. Messages come in runs for one channel, and comparing a name is cheaper than making
+   * and hashing its string.
+   */
   private channelOf({ buf, aStart, aEnd }: LogRecord): string {
     const last = this.lastChannel;
     let isSame = last.length === aEnd - aStart;

@@ -12,16 +12,25 @@ export interface SharedPushes {
 }
 
 export interface PushPeer {
-  /** Queues bytes[start, end) after all replies before them. `shard` names the journal that must be durable first (see EventLog), or is -1. */
+  /**
+   * Queues bytes[start, end) after all replies before them. `shard` names the journal that must be durable first (see
+   * EventLog), or is -1.
+   */
   push(bytes: Buffer, start: number, end: number, shard: number): void;
-  /** Does the same for bytes that several connections get and that depend on no journal. They must not change before flushPushes(). */
+  /**
+   * Does the same for bytes that several connections get and that depend on no journal. They must not change before
+   * flushPushes().
+   */
   pushShared(pushes: SharedPushes, start: number, end: number): void;
   flushPushes(): void;
   /** Closes the connection because pushes were lost. */
   close(): void;
 }
 
-/** Returns the heap memory of a subscription or a tracked prefix: entries in two maps, a set of listeners, and up to two copies of the name. */
+/**
+ * Returns the heap memory of a subscription or a tracked prefix: entries in two maps, a set of listeners, and up to two
+ * copies of the name.
+ */
 export function listenedBytes(name: string): number {
   return 512 + 2 * name.length;
 }
@@ -59,6 +68,8 @@ export interface Listener {
   subscriptions: Subscriptions | null;
   isSubscriber: boolean;
   isMonitor: boolean;
-  /** Returns true if the client's user may read this key of database `db` now. With -1 for `db`, only the name counts. */
+  /**
+   * Returns true if the client's user may read this key of database `db` now. With -1 for `db`, only the name counts.
+   */
   mayReadKey(key: Buffer, db: number): boolean;
 }

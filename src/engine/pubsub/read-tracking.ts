@@ -1,6 +1,6 @@
 /**
- * Registers the keys that commands read, for clients with CLIENT TRACKING. One object per thread: the dispatcher sets the client of each
- * command, and the executor reports the keys that the command reads, under their latches.
+ * Registers the keys that commands read, for clients with CLIENT TRACKING. One object per thread: the dispatcher sets
+ * the client of each command, and the executor reports the keys that the command reads, under their latches.
  */
 import { EVENT, type EventLog } from './event-log.ts';
 import type { Listener } from './push-listener.ts';
@@ -27,14 +27,20 @@ export class ReadTracking {
     this.worker = worker;
   }
 
-  /** Sets the client of the next command, which is a client of this thread. `tracks` says whether its reads are registered. */
+  /**
+   * Sets the client of the next command, which is a client of this thread. `tracks` says whether its reads are
+   * registered.
+   */
   begin(listener: Listener, tracks: boolean): void {
     this.client = listener.record;
     this.listener = listener;
     this.readerWorker = tracks ? this.worker : -1;
   }
 
-  /** Sets the client of the next command, which another worker has forwarded. That worker has called remember() for its keys. */
+  /**
+   * Sets the client of the next command, which another worker has forwarded. That worker has called remember() for its
+   * keys.
+   */
   beginForwarded(record: number, worker: number, tracks: boolean): void {
     this.client = record;
     this.listener = null;
@@ -54,7 +60,10 @@ export class ReadTracking {
     table.register(shard, hash, this.readerWorker);
   }
 
-  /** Removes a key of this shard if too many keys are tracked. Returns false if there are not, or if this shard has none. Needs its latch. */
+  /**
+   * Removes a key of this shard if too many keys are tracked. Returns false if there are not, or if this shard has
+   * none. Needs its latch.
+   */
   evict(shard: number): boolean {
     const { table } = this.clients;
     if (this.maxKeys === 0 || table.countOf(shard) === 0 || table.keys() <= this.maxKeys) return false;

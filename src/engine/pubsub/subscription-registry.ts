@@ -1,17 +1,23 @@
 /**
- * The subscriptions of all workers, in shared memory: how many connections of each worker have subscribed to each channel, pattern and
- * shard channel. PUBLISH takes its reply from these counts. Each worker knows its connections (local-subscribers.ts).
+ * The subscriptions of all workers, in shared memory: how many connections of each worker have subscribed to each
+ * channel, pattern and shard channel. PUBLISH takes its reply from these counts. Each worker knows its connections
+ * (local-subscribers.ts).
  *
  * Writers also learn here whether anybody wants a keyspace event, or the change of a key with a tracked prefix.
  *
  *   control   Int32: lock | roots of the tables | their counts of names | channels of keyspace events | prefixes of each length
- *   arena     entries: hash, bytes of the name, topic, 1: overrun, position of the last record + 1 (two words), one count per worker, name
+ *   arena     entries: hash, bytes of the name, topic, 1: overrun, position of the last record + 1 (two words), one
+ *             count per worker, name
  *
- * Invariant 1: tables and arena are read and changed under the lock only. It is taken after all latches and before the log's lock.
- * Invariant 2: a message is appended to the log under the same hold of the lock that counts its receivers, and a subscription begins at the
- *   head of the log under its own hold. So exactly the counted connections receive the message, unless they unsubscribe before.
- * Invariant 3: an entry knows the last record that was appended for it. So a worker that has lost records knows whose they were.
- * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun closes the earlier ones.
+ * Invariant 1: tables and arena are read and changed under the lock only. It is taken after all latches and before the
+ *              log's lock.
+ * Invariant 2: a message is appended to the log under the same hold of the lock that counts its receivers, and a
+ *              subscription begins at the head of the log under its own hold. So exactly the counted connections
+ *              receive the message, unless they unsubscribe before.
+ * Invariant 3: an entry knows the last record that was appended for it. So a worker that has lost records knows whose
+ *              they were.
+ * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun closes the earlier
+ *              ones.
  */
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -83,7 +89,9 @@ function tableOf(topic: number, name: Buffer): number {
   return topic === TOPIC.pattern && mayMatchEvents(name) ? EVENT_PATTERNS : topic;
 }
 
-/** A worker's view of the shared subscription counts. It appends a record to the event log only if somebody wants it. */
+/**
+ * A worker's view of the shared subscription counts. It appends a record to the event log only if somebody wants it.
+ */
 export class SubscriptionRegistry {
   private readonly words: Int32Array;
   private readonly arena: Arena;
@@ -118,7 +126,10 @@ export class SubscriptionRegistry {
     return this.names(TOPIC.channel) !== 0 || this.names(TOPIC.pattern) !== 0;
   }
 
-  /** Adds a subscription of a connection of this worker. Returns the head of the log at this moment, or -1 if there is no memory. */
+  /**
+   * Adds a subscription of a connection of this worker. Returns the head of the log at this moment, or -1 if there is
+   * no memory.
+   */
   add(topic: number, name: Buffer, log: EventLog): number {
     lockWord(this.words, LOCK);
     const added = this.adjust(topic, name, 1);
@@ -187,7 +198,9 @@ export class SubscriptionRegistry {
     return sum;
   }
 
-  /** Returns the position of the last record that was appended for the subscribers of a name, or -1 if there was none. */
+  /**
+   * Returns the position of the last record that was appended for the subscribers of a name, or -1 if there was none.
+   */
   lastRecord(topic: number, name: Buffer): number {
     lockWord(this.words, LOCK);
     const entry = this.find(tableOf(topic, name), name, 0, name.length);
@@ -208,8 +221,9 @@ export class SubscriptionRegistry {
   // ---- appending records that somebody wants
 
   /**
-   * Publishes a message on a channel or shard channel. Returns the number of receivers. Without any, or with `log` null, nothing is
-   * appended. Name and message together must not exceed `log.maxBytes`. `shard` is as in the log's records.
+   * Publishes a message on a channel or shard channel. Returns the number of receivers. Without any, or with `log`
+   * null, nothing is appended. Name and message together must not exceed `log.maxBytes`. `shard` is as in the log's
+   * records.
    */
   publish(
     isShard: boolean,
@@ -244,8 +258,8 @@ export class SubscriptionRegistry {
   }
 
   /**
-   * Appends an EVENT.keyEvent for key[start, end) if one of its channels has a subscriber. Their names are channels[0, middle) and
-   * channels[middle, channelsEnd); an empty one is not in use.
+   * Appends an EVENT.keyEvent for key[start, end) if one of its channels has a subscriber. Their names are channels[0,
+   * middle) and channels[middle, channelsEnd); an empty one is not in use.
    */
   publishKeyEvent(
     log: EventLog,
@@ -314,7 +328,10 @@ export class SubscriptionRegistry {
     });
   }
 
-  /** Returns true if a match wants a record with `bytes` of payload. In a burst it first gives up the names that take too much of the log. */
+  /**
+   * Returns true if a match wants a record with `bytes` of payload. In a burst it first gives up the names that take
+   * too much of the log.
+   */
   private admit(log: EventLog, bytes: number): boolean {
     const { burstBytes } = this;
     const { isInBurst } = log;
@@ -377,7 +394,10 @@ export class SubscriptionRegistry {
     while (cursor !== 0);
   }
 
-  /** Calls `visit` for each name of a topic that has subscribers. It runs under the lock, and the bytes are valid during the call. */
+  /**
+   * Calls `visit` for each name of a topic that has subscribers. It runs under the lock, and the bytes are valid during
+   * the call.
+   */
   forEachName(topic: number, visit: (bytes: Buffer, start: number, end: number) => void): void {
     const visitEntry = (entry: number): void => {
       const at = this.nameStart(entry);

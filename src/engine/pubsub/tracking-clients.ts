@@ -1,11 +1,13 @@
 /**
- * Client-side caching (CLIENT TRACKING) for the clients of one worker: knows which client has read which keys, and sends invalidations.
+ * Client-side caching (CLIENT TRACKING) for the clients of one worker: knows which client has read which keys, and
+ * sends invalidations.
  *
- * Invariant 1: a client's key is remembered here before the command that reads it runs. So when that command registers the key in the
- *   shared table and an invalidation follows, the client is found here.
- * Invariant 2: the connection queues an invalidation after the reply of the read that it concerns. So a client never keeps an outdated
- *   value for good.
- * Invariant 3: a key that is not remembered for lack of memory is followed by EVENT.trackingFull, which empties the caches of all readers.
+ * Invariant 1: a client's key is remembered here before the command that reads it runs. So when that command registers
+ *              the key in the shared table and an invalidation follows, the client is found here.
+ * Invariant 2: the connection queues an invalidation after the reply of the read that it concerns. So a client never
+ *              keeps an outdated value for good.
+ * Invariant 3: a key that is not remembered for lack of memory is followed by EVENT.trackingFull, which empties the
+ *              caches of all readers.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -47,7 +49,10 @@ interface TrackedKey {
 
 export const INVALIDATE_CHANNEL = '__redis__:invalidate';
 
-/** Estimates of heap memory: a key, each client in its set, and a client's session, which the sets keep alive after it has disconnected. */
+/**
+ * Estimates of heap memory: a key, each client in its set, and a client's session, which the sets keep alive after it
+ * has disconnected.
+ */
 const KEY_HEAP_BYTES = 400;
 const ITEM_HEAP_BYTES = 48;
 const READER_HEAP_BYTES = 4096;
@@ -109,8 +114,8 @@ export class TrackingClients {
   // ---- CLIENT TRACKING
 
   /**
-   * Starts tracking for a client, or changes its options. New prefixes are added to those it has. Returns null, and changes nothing, if there is no
-   * memory for them.
+   * Starts tracking for a client, or changes its options. New prefixes are added to those it has. Returns null, and
+   * changes nothing, if there is no memory for them.
    */
   start(listener: Listener, options: TrackingOptions): Tracking | null {
     this.markAllChanges();
@@ -195,7 +200,10 @@ export class TrackingClients {
     this.countItems(1);
   }
 
-  /** Returns true if `bytes` more fit into the heap's share for tracked keys. The first failure appends EVENT.trackingFull (invariant 3). */
+  /**
+   * Returns true if `bytes` more fit into the heap's share for tracked keys. The first failure appends
+   * EVENT.trackingFull (invariant 3).
+   */
   private hasCapacity(bytes: number): boolean {
     if (this.isFull) return false;
     this.isFull = this.keyBytes + this.items * ITEM_HEAP_BYTES + bytes > HEAP_SHARE.trackedKeys;
@@ -301,8 +309,9 @@ export class TrackingClients {
   }
 
   /**
-   * Handles the loss of the records from `position` on. Closes the clients whose prefixes one of them was for. The others may have missed an
-   * invalidation of a key that they have read, or of all keys, so they empty their caches. So do `redirectTargets`.
+   * Handles the loss of the records from `position` on. Closes the clients whose prefixes one of them was for. The
+   * others may have missed an invalidation of a key that they have read, or of all keys, so they empty their caches. So
+   * do `redirectTargets`.
    */
   handleLoss(position: number, redirectTargets: readonly Listener[]): void {
     this.closeWhere((prefix) => this.registry.lastRecord(PREFIX_TOPIC, registeredName(prefix)) >= position);
@@ -330,7 +339,10 @@ export class TrackingClients {
 
   // ---- sending
 
-  /** Sends an invalidation to a client, or to the one it redirects to. bytes[start, end) is a RESP array of keys, or empty for all keys. */
+  /**
+   * Sends an invalidation to a client, or to the one it redirects to. bytes[start, end) is a RESP array of keys, or
+   * empty for all keys.
+   */
   private tell(listener: Listener, state: Tracking, bytes: Buffer, start: number, end: number, shard: number): void {
     if (state.redirect === 0) return this.sendTo(listener, false, bytes, start, end, shard);
     const target = this.byId(state.redirect);

@@ -1,7 +1,8 @@
 /**
- * Tracked keys (CLIENT TRACKING) in shared memory. Each shard has a table from the hash of a key to the workers whose clients have read it.
- * A command that changes a key removes it here and appends an invalidation to the event log. The workers know the clients and the names of
- * the keys (tracking-clients.ts). Keys with equal hashes are invalidated together, which costs clients an extra read but is always correct.
+ * Tracked keys (CLIENT TRACKING) in shared memory. Each shard has a table from the hash of a key to the workers whose
+ * clients have read it. A command that changes a key removes it here and appends an invalidation to the event log. The
+ * workers know the clients and the names of the keys (tracking-clients.ts). Keys with equal hashes are invalidated
+ * together, which costs clients an extra read but is always correct.
  *
  *   table of a shard    slots of three Int32: hash | workers 0 … 31 | workers 32 … 63        both 0: a free slot
  *   counts              16 Int32 per shard: keys in its table | slot where eviction continues
@@ -9,8 +10,8 @@
  * Linear probing. Removing a key moves later slots back, so there are no tombstones.
  *
  * Invariant 1: a shard's table is read and changed under the latch of that shard only. Its count may be read without.
- * Invariant 2: a key is registered under the same hold of the latch that reads it, and invalidated under the same hold that changes it. So
- *   a client either reads the new value, or the change finds its key here.
+ * Invariant 2: a key is registered under the same hold of the latch that reads it, and invalidated under the same hold
+ *              that changes it. So a client either reads the new value, or the change finds its key here.
  */
 import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 

@@ -1,6 +1,7 @@
 /**
- * Where a commit can fail (ReplyLedger), the messages that EXEC or a script publishes wait here. They usually announce its writes, so they enter the event log after its
- * records, and reach subscribers only if those are committed (rule "durable before visible").
+ * Where a commit can fail (ReplyLedger), the messages that EXEC or a script publishes wait here. They usually announce
+ * its writes, so they enter the event log after its records, and reach subscribers only if those are committed
+ * (rule "durable before visible").
  *
  *   messages   | u32 1: shard channel | u32 bytes of the name | u32 bytes of the text | name | text |  the next message …
  */
@@ -33,7 +34,9 @@ export class TransactionMessages {
     messages.raw(buf, start, end);
   }
 
-  /** Publishes the kept messages. It is called under the latches of the operation, after that has published its records. */
+  /**
+   * Publishes the kept messages. It is called under the latches of the operation, after that has published its records.
+   */
   release(): void {
     const { buf, pos } = this.messages;
     for (let at = 0; at < pos; ) {

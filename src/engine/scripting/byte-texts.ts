@@ -1,10 +1,16 @@
-/** Converts between bytes and strings with one character per byte. A call into Node.js costs as much as some dozen bytes in JavaScript. */
+/**
+ * Converts between bytes and strings with one character per byte. A call into Node.js costs as much as some dozen bytes
+ * in JavaScript.
+ */
 import { allocate, allocateText } from '../../lua/runtime/limits.ts';
 
 const SHORT_BYTES = 40;
 /** Longer strings are copied by a call, shorter ones by a loop. */
 const SHORT_CHARACTERS = 14;
-/** Node.js keeps strings of about a megabyte and more outside of the heap, where the limit of scripts would not see them. */
+/**
+ * Node.js keeps strings of about a megabyte and more outside of the heap, where the limit of scripts would not see
+ * them.
+ */
 const MAX_SLICE_BYTES = 1_000_000;
 const STRING_HEAD_BYTES = 24;
 
@@ -22,7 +28,10 @@ const SHORT: readonly Read[] = Array.from({ length: SHORT_BYTES + 1 }, (_, lengt
   return new Function('bytes', 'start', `return String.fromCharCode(${codes.join()})`) as Read;
 });
 
-/** Returns bytes[start, end) as a string that counts for the running script's memory. Throws "not enough memory" before the string is made. */
+/**
+ * Returns bytes[start, end) as a string that counts for the running script's memory. Throws "not enough memory" before
+ * the string is made.
+ */
 export function countedTextOf(bytes: Buffer, start: number, end: number): string {
   const length = end - start;
   if (length <= SHORT_BYTES) {

@@ -1,4 +1,7 @@
-/** Bounds the compiled code that a thread keeps. What is dropped is compiled again from the shared store when it is needed. */
+/**
+ * Bounds the compiled code that a thread keeps. What is dropped is compiled again from the shared store when it is
+ * needed.
+ */
 
 export interface CachedCode {
   /** The heap memory that it takes. */
@@ -30,7 +33,10 @@ export class CodeCache<Entry extends CachedCode> {
     return this.entries.get(name);
   }
 
-  /** Adds or replaces an entry, and evicts others until all fit into `maxBytes`. The new one stays even if it alone is larger. */
+  /**
+   * Adds or replaces an entry, and evicts others until all fit into `maxBytes`. The new one stays even if it alone is
+   * larger.
+   */
   set(name: string, entry: Entry, maxBytes: number): void {
     const { entries } = this;
     this.bytes += entry.bytes - (entries.get(name)?.bytes ?? 0);

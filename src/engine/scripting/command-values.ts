@@ -16,7 +16,9 @@ export class CommandValues {
   private buf: Buffer = NO_BYTES;
   private pos = 0;
 
-  /** Returns the value of the reply at buf[start]. Throws "not enough memory" if it exceeds the script's memory limit. */
+  /**
+   * Returns the value of the reply at buf[start]. Throws "not enough memory" if it exceeds the script's memory limit.
+   */
   read(buf: Buffer, start: number): LuaValue {
     this.buf = buf;
     this.pos = start;

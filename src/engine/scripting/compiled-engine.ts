@@ -79,7 +79,9 @@ interface CompiledLibrary {
   readonly functions: readonly Registered[];
 }
 
-/** Compiles and runs the scripts and function libraries of one thread, one at a time, under limits of time and memory. */
+/**
+ * Compiles and runs the scripts and function libraries of one thread, one at a time, under limits of time and memory.
+ */
 export class CompiledEngine implements ScriptEngine {
   readonly failure: ScriptFailure = { text: '', line: 0 };
   readonly error: ScriptError = { isCounted: false };
@@ -228,8 +230,8 @@ export class CompiledEngine implements ScriptEngine {
   }
 
   /**
-   * Converts a thrown value to a Lua error. A bug in the compiler or the library ends only the script: outside of the server's own code no data is
-   * half changed.
+   * Converts a thrown value to a Lua error. A bug in the compiler or the library ends only the script: outside of the
+   * server's own code no data is half changed.
    */
   private errorOf(thrown: unknown): LuaError {
     try {

@@ -1,9 +1,10 @@
 /**
- * The interface between the server and a script engine. The engine can be replaced; the server knows nothing about Lua. Each thread has one
- * engine.
+ * The interface between the server and a script engine. The engine can be replaced; the server knows nothing about Lua.
+ * Each thread has one engine.
  *
  * Invariant 1: an engine keeps no data of the server. A script changes data only through `ScriptHost.call`.
- * Invariant 2: after `call` has returned false, the running script makes no further `call`, even if it catches the error.
+ * Invariant 2: after `call` has returned false, the running script makes no further `call`, even if it catches the
+ *              error.
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -14,15 +15,19 @@ export type KnownCommand = object;
 /** What a script can do in the server. */
 export interface ScriptHost {
   /**
-   * Runs a command of the script. The reply is written to `reply`, in protocol version `reply.resp`. The arguments are in the engine's
-   * memory and valid until this returns. Returns false if there is no reply and the script must end at once.
+   * Runs a command of the script. The reply is written to `reply`, in protocol version `reply.resp`. The arguments are
+   * in the engine's memory and valid until this returns. Returns false if there is no reply and the script must end at
+   * once.
    */
   call(args: Args, reply: ReplyWriter, command?: KnownCommand | null): boolean;
-  /** Returns the command that the first argument names, for later calls with that name. Returns null if it is unknown or has subcommands. */
+  /**
+   * Returns the command that the first argument names, for later calls with that name. Returns null if it is unknown or
+   * has subcommands.
+   */
   find(args: Args): KnownCommand | null;
   /**
-   * Lets the thread serve other clients. It is called about every millisecond while a script computes, and must not use the engine. Returns false if
-   * the script must end.
+   * Lets the thread serve other clients. It is called about every millisecond while a script computes, and must not use
+   * the engine. Returns false if the script must end.
    */
   runsOn(): boolean;
   /** Sets whether replicas get the next commands of the script (redis.set_repl). */
@@ -71,7 +76,10 @@ export interface LoadedLibrary {
   readonly functions: readonly LibraryFunction[];
   /** The heap memory that its code and its variables take. */
   readonly bytes: number;
-  /** Makes its functions callable. No other library may have this name, or a function with the same name as one of these. */
+  /**
+   * Makes its functions callable. No other library may have this name, or a function with the same name as one of
+   * these.
+   */
   install(name: string): void;
   discard(): void;
 }
@@ -90,13 +98,17 @@ export interface ScriptEngine {
   define(name: string, source: Buffer): number | string;
   forgetScript(name: string): void;
   /**
-   * Runs a script. KEYS are `keys` arguments from `first` on, ARGV all after them. Writes the reply to `reply`. Returns an OUTCOME.
+   * Runs a script. KEYS are `keys` arguments from `first` on, ARGV all after them. Writes the reply to `reply`. Returns
+   * an OUTCOME.
    */
   run(name: string, args: Args, first: number, keys: number, reply: ReplyWriter): number;
   /** Compiles a library and runs its code for at most `timeoutMs`. Returns it, or why it is refused. */
   loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string;
   forgetLibrary(name: string): void;
-  /** Returns true if the variables of libraries leave too little of the heap for scripts. It is cheap, unless the heap is nearly full. */
+  /**
+   * Returns true if the variables of libraries leave too little of the heap for scripts. It is cheap, unless the heap
+   * is nearly full.
+   */
   retainsTooMuch(): boolean;
   /** Frees the memory of forgotten libraries, after `retainsTooMuch`. */
   collectLibraries(): void;

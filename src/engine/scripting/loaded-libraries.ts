@@ -1,9 +1,11 @@
 /**
- * The function libraries as one thread knows them. A thread learns the functions of a library by running its code, and each thread does so
- * for itself.
+ * The function libraries as one thread knows them. A thread learns the functions of a library by running its code, and
+ * each thread does so for itself.
  *
- * Invariant 1: a library that cannot be loaded stays in the store. The failure is logged, FCALL names it, and the load is tried again.
- * Invariant 2: only a client's FUNCTION LOAD or RESTORE has Redis's timeout. What was accepted once must also load on a busy machine.
+ * Invariant 1: a library that cannot be loaded stays in the store. The failure is logged, FCALL names it, and the load
+ *              is tried again.
+ * Invariant 2: only a client's FUNCTION LOAD or RESTORE has Redis's timeout. What was accepted once must also load on a
+ *              busy machine.
  * Invariant 3: no library is loaded while a script runs, because the engine runs one thing at a time.
  */
 import type { Args } from '../../resp/args.ts';
@@ -133,8 +135,9 @@ export class LoadedLibraries {
   }
 
   /**
-   * Loads a library and stores it for all threads, under the latches of all shards. Returns its name, or the error; then nothing has changed.
-   * `maxBytes` is the limit for all libraries in the store, or null if a master has accepted this one already.
+   * Loads a library and stores it for all threads, under the latches of all shards. Returns its name, or the error;
+   * then nothing has changed. `maxBytes` is the limit for all libraries in the store, or null if a master has accepted
+   * this one already.
    */
   add(code: Buffer, mayReplace: boolean, maxBytes: number | null): { name: string } | string {
     const named = libraryName(code);
@@ -209,7 +212,10 @@ export class LoadedLibraries {
     return `ERR Function not found, and the library '${failure[0]}' could not be loaded: ${failure[1].error}`;
   }
 
-  /** Restarts all libraries if their variables have filled the heap, because nobody can tell which library they belong to. */
+  /**
+   * Restarts all libraries if their variables have filled the heap, because nobody can tell which library they belong
+   * to.
+   */
   limitVariables(): void {
     if (this.compiled.size === 0 || !this.engine().retainsTooMuch()) return;
     this.warn('Variables of function libraries take too much memory. This worker loads its libraries again.');

@@ -48,8 +48,9 @@ function environment(fields: Readonly<Record<string, LuaValue>>): LuaTable {
 }
 
 /**
- * Returns the globals that scripts and functions see, as a `Library` for the compiler. `redis` is their table of that name, which scripts for
- * Valkey call `server`. `uptimeMs` is the clock of os.clock: scripts use that to time themselves, and the CPU time of the process would count all threads.
+ * Returns the globals that scripts and functions see, as a `Library` for the compiler. `redis` is their table of that
+ * name, which scripts for Valkey call `server`. `uptimeMs` is the clock of os.clock: scripts use that to time
+ * themselves, and the CPU time of the process would count all threads.
  */
 export function scriptLibrary(
   redis: LuaTable,

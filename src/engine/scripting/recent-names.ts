@@ -1,4 +1,7 @@
-/** Caches the names of the scripts that EVALSHA has called lately. Finding one by its bytes is faster than making a string of them. */
+/**
+ * Caches the names of the scripts that EVALSHA has called lately. Finding one by its bytes is faster than making a
+ * string of them.
+ */
 import type { Args } from '../../resp/args.ts';
 
 /** The number of entries, a power of two. */

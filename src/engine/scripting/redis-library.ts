@@ -63,7 +63,10 @@ export class RedisLibrary {
 
   // ---- commands
 
-  /** Runs a command and returns its reply as a value; errors are tables. If `needsValue` is false, returns undefined unless it is an error. */
+  /**
+   * Runs a command and returns its reply as a value; errors are tables. If `needsValue` is false, returns undefined
+   * unless it is an error.
+   */
   private run(values: readonly LuaValue[], needsValue: boolean): LuaValue {
     if (values.length === 0) return errorTable(NO_ARGUMENT);
     if (!this.takeArguments(values)) return errorTable(BAD_ARGUMENT);

@@ -26,7 +26,9 @@ function firstLine(source: Buffer): string {
   return source.toString('latin1', 0, end < 0 ? source.length : end).replace(/\r$/, '');
 }
 
-/** Returns the words of the first line, which are quoted as in inline commands. Returns none if a quote is not closed. */
+/**
+ * Returns the words of the first line, which are quoted as in inline commands. Returns none if a quote is not closed.
+ */
 function wordsOf(source: Buffer): string[] {
   const line = Buffer.from(firstLine(source), 'latin1');
   const words = new Args();

@@ -38,14 +38,17 @@ export class ScriptHeap {
     run.collectGarbage = collectUntil;
   }
 
-  /** Notes a call that may have left `bytes` in the variables of its library. Short calls never measure the heap themselves. */
+  /**
+   * Notes a call that may have left `bytes` in the variables of its library. Short calls never measure the heap
+   * themselves.
+   */
   recordCall(bytes: number): void {
     this.unmeasuredBytes += bytes + UNCOUNTED_BYTES_PER_CALL;
   }
 
   /**
-   * Returns true if the calls so far keep too much memory. Measures it only if they may have allocated enough for that. It must not be called while a
-   * script runs.
+   * Returns true if the calls so far keep too much memory. Measures it only if they may have allocated enough for that.
+   * It must not be called while a script runs.
    */
   isOverRetained(): boolean {
     if (this.unmeasuredBytes < BYTES_PER_MEASUREMENT) return false;
@@ -60,8 +63,8 @@ export class ScriptHeap {
   }
 
   /**
-   * Collects V8's cached code if it fills the heap. Call this before compiling: V8 keeps the code of dropped scripts in its cache until the heap is
-   * nearly full, and short scripts never measure the heap.
+   * Collects V8's cached code if it fills the heap. Call this before compiling: V8 keeps the code of dropped scripts in
+   * its cache until the heap is nearly full, and short scripts never measure the heap.
    */
   limitCachedCode(): void {
     if (compiled.codeLength - this.checkedCodeLength < MIN_CACHED_CODE_LENGTH * 4) return;

@@ -20,8 +20,8 @@ const TOO_DEEP = -1;
 /**
  * Writes a script's result. `scriptResp` is the version of redis.setresp. In version 2, true is 1 and false is null.
  *
- * A table can occur in a result many times, so the reply can be far larger than the script's memory. It is therefore sized first, which
- * counts steps. Throws "not enough memory" if it is too large.
+ * A table can occur in a result many times, so the reply can be far larger than the script's memory. It is therefore
+ * sized first, which counts steps. Throws "not enough memory" if it is too large.
  */
 export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 | 3): void {
   if (value instanceof LuaTable) {

@@ -59,7 +59,9 @@ export class ScriptRuntime {
     this.made ??= this.makeEngine();
   }
 
-  /** The bytes that each of three kinds may take in the store: scripts of EVAL, scripts of SCRIPT LOAD, and libraries. */
+  /**
+   * The bytes that each of three kinds may take in the store: scripts of EVAL, scripts of SCRIPT LOAD, and libraries.
+   */
   get budgetBytes(): number {
     const { maxMemory } = this;
     return maxMemory === 0 ? Number.POSITIVE_INFINITY : Math.max(maxMemory * MAXMEMORY_SHARE, MIN_BUDGET_BYTES);
@@ -70,7 +72,10 @@ export class ScriptRuntime {
     return this.compiled.bytes + this.libraries.heapBytes;
   }
 
-  /** Frees the code of scripts that are no longer stored, and what libraries keep beyond their limit. No script may be running. */
+  /**
+   * Frees the code of scripts that are no longer stored, and what libraries keep beyond their limit. No script may be
+   * running.
+   */
   freeMemory(): void {
     this.libraries.limitVariables();
     this.compiled.removeIf(({ handle }) => !this.store.scripts.isStored(handle));
@@ -86,7 +91,10 @@ export class ScriptRuntime {
     return this.store.scripts.find(sha) !== NOT_STORED;
   }
 
-  /** Returns the header of a stored script or an error text, without compiling it. Returns undefined if there is no such script. */
+  /**
+   * Returns the header of a stored script or an error text, without compiling it. Returns undefined if there is no such
+   * script.
+   */
   headerOf(sha: string): ScriptHeader | string | undefined {
     const known = this.compiled.get(sha);
     if (known !== undefined && this.store.scripts.isStored(known.handle)) return known.header;
@@ -113,8 +121,8 @@ export class ScriptRuntime {
   }
 
   /**
-   * Makes a script ready to run and stores it for all threads. Returns its header, or an error text. A script of EVAL for which there is no
-   * space can run nevertheless, and counts as evicted.
+   * Makes a script ready to run and stores it for all threads. Returns its header, or an error text. A script of EVAL
+   * for which there is no space can run nevertheless, and counts as evicted.
    */
   add(sha: string, source: Buffer, { isLoaded, isAccepted, onEvicted }: AddOptions): ScriptHeader | string {
     const script = this.compile(sha, source);
@@ -140,8 +148,8 @@ export class ScriptRuntime {
   }
 
   /**
-   * Stores a library from a data file or a master without running it. One whose first line is wrong gets its SHA1 as a name, so that it is
-   * saved again and reported like any library that cannot be loaded. Throws if the store is full.
+   * Stores a library from a data file or a master without running it. One whose first line is wrong gets its SHA1 as a
+   * name, so that it is saved again and reported like any library that cannot be loaded. Throws if the store is full.
    */
   storeLibrary(code: Buffer): void {
     const named = libraryName(code);

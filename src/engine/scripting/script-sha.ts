@@ -7,7 +7,10 @@ export function scriptSha(source: Uint8Array): string {
   return createHash('sha1').update(source).digest('hex');
 }
 
-/** Returns argument `i` in lower case, or '' if it does not have the length of a SHA1. So no long argument is copied to the heap. */
+/**
+ * Returns argument `i` in lower case, or '' if it does not have the length of a SHA1. So no long argument is copied to
+ * the heap.
+ */
 export function shaOfArgument(args: Args, i: number): string {
   return args.length(i) === 40 ? args.text(i).toLowerCase() : '';
 }

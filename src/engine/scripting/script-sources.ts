@@ -108,7 +108,8 @@ export class ScriptSources {
   touch(handle: ScriptHandle): boolean {
     if (!this.isStored(handle)) return false;
     const at = handle.slot * SLOT_WORDS + LAST_USE;
-    // The clock moves only when a script is added, so threads that run the same script do not write to its slot each time.
+    // The clock moves only when a script is added, so threads that run the same script do not write to its slot each
+    // time.
     const now = (this.words[LAST_SERIAL] * 2 + 1) | 0;
     if (this.slots[at] !== now) this.slots[at] = now;
     return true;
@@ -129,8 +130,8 @@ export class ScriptSources {
   }
 
   /**
-   * Stores a script, unless it is there. If `isLoaded` is set, it is never evicted. `maxBytes` limits all scripts of its kind together: a script of
-   * EVAL evicts others to fit, and a loaded one is rejected.
+   * Stores a script, unless it is there. If `isLoaded` is set, it is never evicted. `maxBytes` limits all scripts of
+   * its kind together: a script of EVAL evicts others to fit, and a loaded one is rejected.
    */
   add(sha: string, source: Buffer, isLoaded: boolean, maxBytes: number): AddedScript {
     const key = wordsOfSha(sha)!;

@@ -1,6 +1,6 @@
 /**
- * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries, definitions, and which thread runs
- * which script.
+ * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries,
+ * definitions, and which thread runs which script.
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
  *                     | bytes of definitions | – … |
@@ -8,10 +8,11 @@
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
- *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see native-free-shm/sync/shared-record-log.ts
+ *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see
+ *             native-free-shm/sync/shared-record-log.ts
  *
- * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before they report that a
- *              function does not exist.
+ * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before
+ *              they report that a function does not exist.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -48,7 +49,10 @@ const TEXTS = CONTROL_WORDS * 4;
 /** Fewer bytes of replaced and deleted libraries are not worth a new generation of the log. */
 const MIN_DEAD_BYTES = 1024 * 1024;
 
-/** The first page of the log stays when all libraries are deleted. So a tiny maxmemory is exceeded also without keys, as in Redis. */
+/**
+ * The first page of the log stays when all libraries are deleted. So a tiny maxmemory is exceeded also without keys, as
+ * in Redis.
+ */
 const LOG_BASE_BYTES = 4096;
 
 const RECORD = { library: 1, noLibrary: 2, noLibraries: 3, definition: 4, noDefinition: 5 } as const;
@@ -61,7 +65,10 @@ export interface ScriptStoreMemory {
   log: SharedArrayBuffer;
 }
 
-/** Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries, and as much again is for the sources of scripts. */
+/**
+ * Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries, and as much again is for
+ * the sources of scripts.
+ */
 export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptStoreMemory {
   return {
     control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
@@ -70,7 +77,10 @@ export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptSt
   };
 }
 
-/** Returns the bytes that a library takes in the log: its record, and space for the record that deletes it. Returns 0 without `code`. */
+/**
+ * Returns the bytes that a library takes in the log: its record, and space for the record that deletes it. Returns 0
+ * without `code`.
+ */
 function bytesOfLibrary(name: string, code: Buffer | undefined): number {
   return code === undefined ? 0 : 2 * (name.length + 16) + code.length;
 }
@@ -79,14 +89,20 @@ function bodyOf(definition: Definition): Buffer {
   return Buffer.from(definitionText(definition), 'latin1');
 }
 
-/** A thread's view of the shared scripts, libraries and running scripts. `libraries` is a local copy, which `sync` updates. */
+/**
+ * A thread's view of the shared scripts, libraries and running scripts. `libraries` is a local copy, which `sync`
+ * updates.
+ */
 export class ScriptStore {
   readonly scripts: ScriptSources;
   /** Code of libraries by name. */
   readonly libraries = new Map<string, Buffer>();
   /** Incremented with each added or removed library. */
   libraryChanges = 0;
-  /** Definitions by name, as of the last `sync`. An object stays the same as long as its definition does, except when the log is rewritten. */
+  /**
+   * Definitions by name, as of the last `sync`. An object stays the same as long as its definition does, except when
+   * the log is rewritten.
+   */
   readonly definitions = new Map<string, Definition>();
   /** Incremented with each change of `definitions`. */
   definitionChanges = 0;
@@ -142,7 +158,10 @@ export class ScriptStore {
     for (const [name, one] of this.definitions) yield { kind: RECORD.definition, name, body: bodyOf(one) };
   }
 
-  /** Appends a record that sets or deletes libraries. Returns false, and changes nothing, if they would need more than `maxBytes`. */
+  /**
+   * Appends a record that sets or deletes libraries. Returns false, and changes nothing, if they would need more than
+   * `maxBytes`.
+   */
   private change(record: LogRecord, maxBytes: number): boolean {
     const { kind, name, body } = record;
     const { words, log } = this;
@@ -165,7 +184,10 @@ export class ScriptStore {
     if (this.log.bytes > 2 * (this.libraryBytes + this.definitionBytes) + MIN_DEAD_BYTES) this.log.compact();
   }
 
-  /** Stores a library and replaces one with the same name. Returns false if the log is full or all libraries would exceed `maxBytes`. */
+  /**
+   * Stores a library and replaces one with the same name. Returns false if the log is full or all libraries would
+   * exceed `maxBytes`.
+   */
   putLibrary(name: string, code: Buffer, maxBytes = Number.POSITIVE_INFINITY): boolean {
     return this.change({ kind: RECORD.library, name, body: code }, maxBytes);
   }
@@ -313,7 +335,10 @@ export class ScriptStore {
     return this.words[SLOW] !== 0;
   }
 
-  /** Returns the description of a thread's script: its name, then the words of the command. Returns null if there is none yet. */
+  /**
+   * Returns the description of a thread's script: its name, then the words of the command. Returns null if there is
+   * none yet.
+   */
   description(thread: number): string[] | null {
     const at = this.threadIndex(thread);
     const number = this.runNumber(thread);

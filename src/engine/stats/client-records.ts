@@ -1,26 +1,31 @@
 /**
- * Client connections in shared memory, for CLIENT LIST, CLIENT KILL, WATCH and blocking commands. Each connection has one record.
+ * Client connections in shared memory, for CLIENT LIST, CLIENT KILL, WATCH and blocking commands. Each connection has
+ * one record.
  *
  *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to the memory of clients | to the part that counts for maxmemory ]
  *            then the pool:  Int64 [ the last client id ], Int32 [ lock | open records | records ever used | first free record + 1 | lock of evictLargest ]
  *   records  one pool for all workers: a connection that moves to another worker keeps its record
  *   record   1088 bytes:
- *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that count for maxmemory, 1: not logged in
- *     64..151  Float64: id, created ms, last used ms, bytes read, bytes sent, commands; bytes of: query, output, all memory, arguments, free query buffer
+ *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that
+ *              count for maxmemory, 1: not logged in
+ *     64..151  Float64: id, created ms, last used ms, bytes read, bytes sent, commands; bytes of: query, output, all
+ *              memory, arguments, free query buffer
  *     152..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
- *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its invalidations
+ *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its
+ *              invalidations
  *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands | Int32: tracked prefixes, number of the user
  *     1080..   Int32: worker and PINNED, next free record + 1
  *
  * The connection's worker writes the record. All threads read it.
  * Invariant 1: state, id and texts change only while the sequence is odd. Readers repeat if it was odd or has changed.
- * Invariant 2: the kill word contains the client's id, so it cannot close the next connection with this record. It is stored before the
- *   worker's word in `head`, which the worker clears before it checks all records: no request is missed. A worker checks the kill word of
- *   a connection that has moved to it after `takeOver`.
- * Invariant 3: WATCH puts a new even ticket into the watch word. A thread that changes a watched key makes it odd, under the latch
- *   of the key's shard and by compare-exchange (src/storage/shard/interest-table.ts).
- * Invariant 4: a blocked client has an even ticket in its claim word. What ends the wait (an element, a timeout, CLIENT UNBLOCK, the end of
- *   the connection) first makes it odd by compare-exchange. So only one of them wins (rule "serve before release").
+ * Invariant 2: the kill word contains the client's id, so it cannot close the next connection with this record. It is
+ *              stored before the worker's word in `head`, which the worker clears before it checks all records: no
+ *              request is missed. A worker checks the kill word of a connection that has moved to it after `takeOver`.
+ * Invariant 3: WATCH puts a new even ticket into the watch word. A thread that changes a watched key makes it odd,
+ *              under the latch of the key's shard and by compare-exchange (src/storage/shard/interest-table.ts).
+ * Invariant 4: a blocked client has an even ticket in its claim word. What ends the wait (an element, a timeout, CLIENT
+ *              UNBLOCK, the end of the connection) first makes it odd by compare-exchange. So only one of them wins
+ *              (rule "serve before release").
  * Invariant 5: a record never uses a ticket twice, not even for different connections.
  * Invariant 6: the other numbers are single stores and may be from different moments.
  */
@@ -96,7 +101,10 @@ const POOL_WORDS = 8;
 const LISTED_BYTES = 128;
 /** Smaller buffers do not count: a running command has its arguments and its reply there. */
 const MIN_BUFFER_BYTES = 16 * 1024;
-/** At most this much of one connection counts for maxmemory, so a single client cannot evict the keys. Its own limits bound the rest. */
+/**
+ * At most this much of one connection counts for maxmemory, so a single client cannot evict the keys. Its own limits
+ * bound the rest.
+ */
 const MAX_COUNTED_BYTES = 512 * 1024;
 
 /** A write takes a microsecond. After some milliseconds the writer must have died. */
@@ -219,7 +227,10 @@ export function createClientRecords(workers: number, capacity: number): ClientRe
 export class ClientRecords {
   private readonly head: Int32Array;
   private readonly pool: Int32Array;
-  /** Each worker's HEAD_D_TOTAL and HEAD_D_COUNTED. Only that worker writes them. Connections move, so only the sum of all has a meaning. */
+  /**
+   * Each worker's HEAD_D_TOTAL and HEAD_D_COUNTED. Only that worker writes them. Connections move, so only the sum of
+   * all has a meaning.
+   */
   private readonly totals: Float64Array;
   private readonly newestId: BigInt64Array;
   private readonly i32: Int32Array;
@@ -328,7 +339,10 @@ export class ClientRecords {
     Atomics.sub(this.head, from * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
   }
 
-  /** Keeps a connection at its worker, and returns that worker. A move that has begun still completes. Any thread may call it. */
+  /**
+   * Keeps a connection at its worker, and returns that worker. A move that has begun still completes. Any thread may
+   * call it.
+   */
   pin(record: number): number {
     return Atomics.or(this.i32, record * RECORD_WORDS + WORKER, PINNED) & ~PINNED;
   }
@@ -357,7 +371,10 @@ export class ClientRecords {
     this.f64[record * RECORD_DOUBLES + D_COMMANDS] += commands;
   }
 
-  /** Records the sizes of the buffers. If `isAnonymous` is set, the client has not logged in, so none of its memory counts for maxmemory. */
+  /**
+   * Records the sizes of the buffers. If `isAnonymous` is set, the client has not logged in, so none of its memory
+   * counts for maxmemory.
+   */
   buffers(record: number, sizes: ClientBuffers, isAnonymous = false): void {
     const d = record * RECORD_DOUBLES;
     this.i32[record * RECORD_WORDS + IS_ANONYMOUS] = +isAnonymous;
@@ -389,12 +406,17 @@ export class ClientRecords {
     this.i32[at] = bytes;
   }
 
-  /** All workers read these sums for maxmemory, and even a store of the same value would take the cache line from them. */
+  /**
+   * All workers read these sums for maxmemory, and even a store of the same value would take the cache line from them.
+   */
   private addToHead(field: number, bytes: number): void {
     if (bytes !== 0) this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + field] += bytes;
   }
 
-  /** Returns the memory of connections that counts for maxmemory. Their records do not, because they are there from the start. */
+  /**
+   * Returns the memory of connections that counts for maxmemory. Their records do not, because they are there from the
+   * start.
+   */
   dynamicBytes(): number {
     return this.sumOfWorkers(HEAD_D_COUNTED);
   }
@@ -411,8 +433,8 @@ export class ClientRecords {
   }
 
   /**
-   * Marks the largest connections without CLIENT NO-EVICT as to be closed, until the others use at most `maxBytes`. Returns them; the caller
-   * wakes their workers. One thread at a time does so, or each would close enough of them.
+   * Marks the largest connections without CLIENT NO-EVICT as to be closed, until the others use at most `maxBytes`.
+   * Returns them; the caller wakes their workers. One thread at a time does so, or each would close enough of them.
    */
   evictLargest(maxBytes: number): { record: number; id: number }[] {
     return underWordLock(this.pool, POOL.evictionLock, () => {
@@ -496,7 +518,9 @@ export class ClientRecords {
     return record * RECORD_WORDS + WATCH;
   }
 
-  /** Starts a new ticket. Watches with older tickets have no effect any more. Only the connection's thread may call it. */
+  /**
+   * Starts a new ticket. Watches with older tickets have no effect any more. Only the connection's thread may call it.
+   */
   newWatchTicket(record: number): number {
     const index = this.watchIndex(record);
     const ticket = ((Atomics.load(this.i32, index) | 1) + 1) | 0;
@@ -550,20 +574,29 @@ export class ClientRecords {
     this.updateTotal(record);
   }
 
-  /** Records the state of client-side caching. `redirect` is the id of the client that gets the invalidations, 0 for itself, or -1 for none. */
+  /**
+   * Records the state of client-side caching. `redirect` is the id of the client that gets the invalidations, 0 for
+   * itself, or -1 for none.
+   */
   setTracking(record: number, redirect: number, prefixes: number): void {
     this.f64[record * RECORD_DOUBLES + D_REDIRECT] = redirect;
     this.i32[record * RECORD_WORDS + PREFIXES] = prefixes;
     this.updateTotal(record);
   }
 
-  /** Asks the connection's worker to close client `id`, if the record is still its own. The caller then wakes that worker. */
+  /**
+   * Asks the connection's worker to close client `id`, if the record is still its own. The caller then wakes that
+   * worker.
+   */
   kill(record: number, id: number): void {
     Atomics.store(this.i32, record * RECORD_WORDS + KILL, killWord(id));
     Atomics.store(this.head, this.workerOf(record) * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED, 1);
   }
 
-  /** Returns true, and clears the request, if clients of this worker are to be closed. It must then check all its records with killWanted(). */
+  /**
+   * Returns true, and clears the request, if clients of this worker are to be closed. It must then check all its
+   * records with killWanted().
+   */
   takeKillWanted(): boolean {
     const at = this.worker * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED;
     return this.head[at] !== 0 && Atomics.exchange(this.head, at, 0) !== 0;
@@ -587,7 +620,10 @@ export class ClientRecords {
     return Atomics.load(this.head, worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN);
   }
 
-  /** Returns all open connections, sorted by id, without those that are about to be closed by CLIENT KILL or maxmemory-clients. */
+  /**
+   * Returns all open connections, sorted by id, without those that are about to be closed by CLIENT KILL or
+   * maxmemory-clients.
+   */
   list(): ClientInfo[] {
     const result: ClientInfo[] = [];
     for (const record of this.openRecords()) {
@@ -670,7 +706,8 @@ export class ClientRecords {
   private readText(record: number, name: TextName): string {
     const field = TEXTS[name];
     const at = record * RECORD_BYTES + field.at;
-    // A half-written length is harmless, because the caller then reads again. But it must not cause a read outside the field.
+    // A half-written length is harmless, because the caller then reads again. But it must not cause a read outside the
+    // field.
     const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.maxBytes);
     return this.bytes.toString('latin1', at, at + length);
   }

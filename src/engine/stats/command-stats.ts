@@ -1,15 +1,20 @@
 /**
  * INFO commandstats: calls, time and errors of each command, in shared memory.
  *
- *   Float64:  [ thread 0: command 0: calls, exact calls, their micros, sampled calls, their micros, rejected, failed | command 1 … ]
- *             [ thread 1 … ] … [ baseline of all commands ] [ number of resets ]
+ *   Float64:  [ thread 0: command 0: calls, exact calls, their micros, sampled calls, their micros, rejected, failed |
+ *             command 1 … ] [ thread 1 … ] … [ baseline of all commands ] [ number of resets ]
  *
- * Not every call is timed (src/engine/dispatch/command-timing.ts). Exact times count for themselves, sampled ones also for the untimed calls.
+ * Not every call is timed (src/engine/dispatch/command-timing.ts). Exact times count for themselves, sampled ones also
+ * for the untimed calls.
  *
  * Invariant 1: each thread writes its own part only.
- * Invariant 2: a reset stores the current sums as the baseline, which readers subtract. So it never races with a writer.
+ * Invariant 2: a reset stores the current sums as the baseline, which readers subtract. So it never races with a
+ *              writer.
  */
-/** Maximum number of commands. The acceptor allocates the statistics without loading the commands, which would slow down the start. */
+/**
+ * Maximum number of commands. The acceptor allocates the statistics without loading the commands, which would slow down
+ * the start.
+ */
 export const COMMAND_CAPACITY = 640;
 
 const CALLS = 0;
@@ -65,7 +70,9 @@ export class CommandStats {
     if (failed) own[at + FAILED]++;
   }
 
-  /** Adds the time of a call that called() counts, in this or another thread. If `exact` is false, the time is a sample. */
+  /**
+   * Adds the time of a call that called() counts, in this or another thread. If `exact` is false, the time is a sample.
+   */
   timed(command: number, micros: number, exact: boolean): void {
     const at = command * FIELDS + (exact ? EXACT_CALLS : SAMPLED_CALLS);
     this.own[at]++;

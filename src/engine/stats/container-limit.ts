@@ -1,4 +1,7 @@
-/** The memory limit of the container, and what it leaves for the data. The acceptor writes it (src/server/main/container-watch.ts); all threads read. */
+/**
+ * The memory limit of the container, and what it leaves for the data. The acceptor writes it
+ * (src/server/main/container-watch.ts); all threads read.
+ */
 import type { InfoFields } from './info-fields.ts';
 
 const LIMIT = 0;

@@ -1,6 +1,6 @@
 /**
- * Readiness: the reasons why this server cannot do its job now. `/readyz`, INFO health, the metrics and `skein health` all show this one list.
- * A feature adds its reasons as `health` of its declarations.
+ * Readiness: the reasons why this server cannot do its job now. `/readyz`, INFO health, the metrics and `skein health`
+ * all show this one list. A feature adds its reasons as `health` of its declarations.
  */
 import { BUSY_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { InfoFields } from './info-fields.ts';

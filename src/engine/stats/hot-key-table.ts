@@ -1,11 +1,14 @@
 /**
- * The keys that HOTKEYS has seen, with what each has cost. In shared memory, for all workers; it is used only while they are tracked.
+ * The keys that HOTKEYS has seen, with what each has cost. In shared memory, for all workers; it is used only while
+ * they are tracked.
  *
- *   head     Int32: [ lock | entries ] [ hash of each entry ] [ length of each key ] [ index: entry + 1 by hash, 0 = free ]
+ *   head     Int32: [ lock | entries ] [ hash of each entry ] [ length of each key ] [ index: entry + 1 by hash, 0 =
+ *            free ]
  *   sums     Float64, two for each entry: microseconds, bytes
  *   names    NAME_BYTES for each entry
  *
- * When the table is full the cheapest keys are dropped. So the sums are approximate, except those of keys that have been costly all the time.
+ * When the table is full the cheapest keys are dropped. So the sums are approximate, except those of keys that have
+ * been costly all the time.
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { bufferOf, sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';

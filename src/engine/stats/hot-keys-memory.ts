@@ -2,7 +2,8 @@
  * The state of HOTKEYS, for all workers; see src/engine/api/session/hot-keys.ts.
  *
  *   control  Float64: the numbers of CONTROL
- *   totals   Float64, TOTALS for each worker: microseconds and bytes of all commands, then those of the sampled ones, then those in the chosen slots
+ *   totals   Float64, TOTALS for each worker: microseconds and bytes of all commands, then those of the sampled ones,
+ *            then those in the chosen slots
  *   slots    Uint8 for each slot: 1 if SLOTS has chosen it
  */
 import { SLOTS } from '../../storage/keyspace/slot.ts';
@@ -17,7 +18,10 @@ export const CONTROL = {
   beganMs: 5,
   /** The time at which tracking ends. It is Infinity while tracking lasts until HOTKEYS STOP. */
   endsMs: 6,
-  /** The CPU time of the process in microseconds: first its value at the start of the tracking, then the time used during it. */
+  /**
+   * The CPU time of the process in microseconds: first its value at the start of the tracking, then the time used
+   * during it.
+   */
   user: 7,
   system: 8,
   /** 1 if only the commands of some slots are tracked. */

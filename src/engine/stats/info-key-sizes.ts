@@ -1,4 +1,7 @@
-/** The lines of INFO keysizes, in the form of Redis 8: `db0_distrib_lists_items:1=7,4=2,1K=1`. Each number is the least size of its class. */
+/**
+ * The lines of INFO keysizes, in the form of Redis 8: `db0_distrib_lists_items:1=7,4=2,1K=1`. Each number is the least
+ * size of its class.
+ */
 
 import { SIZE_CLASSES } from '../../storage/keyspace/key-sizes.ts';
 import type { InfoFields } from './info-fields.ts';

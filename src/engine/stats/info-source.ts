@@ -1,4 +1,7 @@
-/** The data for INFO. ServerContext (src/engine/api/session/session.ts) provides it. All of it is read without waiting for other threads. */
+/**
+ * The data for INFO. ServerContext (src/engine/api/session/session.ts) provides it. All of it is read without waiting
+ * for other threads.
+ */
 
 import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -51,7 +54,10 @@ export interface InfoJournal {
   fileBytes(): number;
 }
 
-/** What the commands of features see of their worker. Each feature adds an optional member by declaration merging, and sets it if it is on. */
+/**
+ * What the commands of features see of their worker. Each feature adds an optional member by declaration merging, and
+ * sets it if it is on.
+ */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface FeatureContext {}
 
@@ -110,9 +116,15 @@ export interface InfoSource {
   diskBroken(): boolean;
   /** Returns how often commands have waited for a shard. */
   latchWaits(shard: number): number;
-  /** Returns the number of fsyncs by group commits, of the group commits that had any, or of those that took longer than 2 s. */
+  /**
+   * Returns the number of fsyncs by group commits, of the group commits that had any, or of those that took longer than
+   * 2 s.
+   */
   syncStatistic(name: 'syncs' | 'commits' | 'delayedSyncs'): number;
-  /** Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses reads, too. */
+  /**
+   * Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses
+   * reads, too.
+   */
   pauseState(): { endMs: number; all: boolean };
   clockMicros(): number;
   nowMs(): number;
@@ -169,7 +181,9 @@ export interface InfoCommand {
   ids: readonly number[];
 }
 
-/** Returns the unix ms that the system clock, as it is set now, gives a monotonic time. Rounding makes two calls agree. */
+/**
+ * Returns the unix ms that the system clock, as it is set now, gives a monotonic time. Rounding makes two calls agree.
+ */
 export function unixMsOf(source: Pick<InfoSource, 'nowMs' | 'monotonicMs'>, monotonicMs: number): number {
   return monotonicMs + Math.round((source.nowMs() - source.monotonicMs()) / 100) * 100;
 }

@@ -1,6 +1,6 @@
 /**
- * The text of INFO. Each section is a function that adds its fields. Redis fields without a counterpart in Skein are 0 if that is true (it
- * never happens here), and missing otherwise.
+ * The text of INFO. Each section is a function that adds its fields. Redis fields without a counterpart in Skein are 0
+ * if that is true (it never happens here), and missing otherwise.
  */
 
 import os from 'node:os';
@@ -21,7 +21,10 @@ import type { CounterName } from './server-counters.ts';
 
 const SECONDS_PER_DAY = 86_400;
 
-/** Says for each shard whether the client's node counts its keys. It is null if the client has connected to no node's port. */
+/**
+ * Says for each shard whether the client's node counts its keys. It is null if the client has connected to no node's
+ * port.
+ */
 type Counted = readonly boolean[] | null;
 export type InfoWriter = (
   source: InfoSource,
@@ -446,7 +449,10 @@ export const CORE_SECTIONS: readonly InfoSection[] = [
   { name: 'shards', title: 'Shards', write: shards, isDefault: false },
 ];
 
-/** Returns the reply of INFO. `names` has sections in lower case, or 'default', 'all' or 'everything'. If it is empty, the default ones are shown. */
+/**
+ * Returns the reply of INFO. `names` has sections in lower case, or 'default', 'all' or 'everything'. If it is empty,
+ * the default ones are shown.
+ */
 export function infoText(
   source: InfoSource,
   names: readonly string[],

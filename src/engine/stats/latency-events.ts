@@ -41,7 +41,9 @@ export function createLatencyEvents(): SharedArrayBuffer {
   return new SharedArrayBuffer(HEAD_BYTES + LATENCY_EVENTS.length * EVENT_DOUBLES * 8);
 }
 
-/** A thread's view of the shared latency samples. The caller compares a latency with the threshold before it adds it. */
+/**
+ * A thread's view of the shared latency samples. The caller compares a latency with the threshold before it adds it.
+ */
 export class LatencyEvents {
   private readonly words: Int32Array;
   private readonly f64: Float64Array;

@@ -1,10 +1,12 @@
 /**
  * A latency histogram for each command, in shared memory: INFO latencystats and LATENCY HISTOGRAM.
  *
- *   Float64:  [ thread 0: command 0: calls in bucket 0, 1, … | command 1 … ] [ thread 1 … ] … [ baseline of all commands ]
+ *   Float64:  [ thread 0: command 0: calls in bucket 0, 1, … | command 1 … ] [ thread 1 … ] … [ baseline of all
+ *             commands ]
  *
- * Buckets are logarithmic: 16 for each power of two nanoseconds, so the error is at most 1/16. The last one ends at 2^36 ns (a minute) and
- * also counts all longer calls. A sampled call counts as often as the number of calls that it represents.
+ * Buckets are logarithmic: 16 for each power of two nanoseconds, so the error is at most 1/16. The last one ends at
+ * 2^36 ns (a minute) and also counts all longer calls. A sampled call counts as often as the number of calls that it
+ * represents.
  *
  * Invariant 1: each thread writes its own part only. A reset stores a baseline, which readers subtract.
  */
@@ -22,7 +24,10 @@ export interface LatencyHistogramsMemory {
   threads: number;
 }
 
-/** Allocates the histograms. Commands that are never called use no memory, because the system commits pages when they are written. */
+/**
+ * Allocates the histograms. Commands that are never called use no memory, because the system commits pages when they
+ * are written.
+ */
 export function createLatencyHistograms(commands: number, threads: number): LatencyHistogramsMemory {
   return { words: sparseBytes((threads + 1) * commands * BUCKETS * 8), commands, threads };
 }
@@ -100,8 +105,9 @@ export class LatencyHistograms {
   }
 
   /**
-   * Returns how many calls of these commands took how long: the upper limit of each bucket in microseconds, and its calls. `without` has calls
-   * to subtract from each bucket. After a reset that can give a negative number, whose growth is still right.
+   * Returns how many calls of these commands took how long: the upper limit of each bucket in microseconds, and its
+   * calls. `without` has calls to subtract from each bucket. After a reset that can give a negative number, whose
+   * growth is still right.
    */
   distribution(commands: readonly number[], without?: Float64Array): [micros: number, calls: number][] {
     const result: [number, number][] = [];
@@ -113,8 +119,9 @@ export class LatencyHistograms {
   }
 
   /**
-   * Returns the cumulative distribution of these commands: how many calls took at most 1, 2, 4 … microseconds. Steps without calls are left out. Not
-   * all calls are timed, so the result is scaled to `calls` calls. It is empty if no call was timed.
+   * Returns the cumulative distribution of these commands: how many calls took at most 1, 2, 4 … microseconds. Steps
+   * without calls are left out. Not all calls are timed, so the result is scaled to `calls` calls. It is empty if no
+   * call was timed.
    */
   cumulative(commands: readonly number[], calls: number): [micros: number, calls: number][] {
     const { counts, total } = this.counts(commands);

@@ -1,6 +1,6 @@
 /**
- * Where the resident memory of the process is, for INFO and MEMORY. The numbers are read without latches, so those of different shards are
- * not from the same moment.
+ * Where the resident memory of the process is, for INFO and MEMORY. The numbers are read without latches, so those of
+ * different shards are not from the same moment.
  *
  *   rss   | runtime | logs, old bytes | resident                                   |
  *                                     | active                             | dirty |
@@ -73,14 +73,18 @@ export class MemoryUse {
     return this.activeBytes + this.dirtyBytes;
   }
 
-  /** The resident memory outside the pool: the code of Node.js, the heaps of its threads, buffers of connections, and fixed tables. */
+  /**
+   * The resident memory outside the pool: the code of Node.js, the heaps of its threads, buffers of connections, and
+   * fixed tables.
+   */
   get runtimeBytes(): number {
     return Math.max(this.rss - this.residentBytes - this.logBytes, 0);
   }
 
   /**
-   * What the resident size would be without fragmentation. Redis compares with used_memory, which includes its few megabytes of runtime. Ours
-   * is included here, so the ratio is 1 for an empty server, above 1.5 if memory is wasted, and below 1 if the data is swapped out.
+   * What the resident size would be without fragmentation. Redis compares with used_memory, which includes its few
+   * megabytes of runtime. Ours is included here, so the ratio is 1 for an empty server, above 1.5 if memory is wasted,
+   * and below 1 if the data is swapped out.
    */
   get neededBytes(): number {
     return this.runtimeBytes + this.logBytes + this.dataBytes;

@@ -1,6 +1,6 @@
 /**
- * State of snapshots and journal rewrites: numbers in shared memory. The acceptor writes them, all threads read them (INFO, LASTSAVE, the
- * check before a write).
+ * State of snapshots and journal rewrites: numbers in shared memory. The acceptor writes them, all threads read them
+ * (INFO, LASTSAVE, the check before a write).
  */
 export const SAVE = {
   /** The unix ms of the last successful snapshot, or of the server's start before the first one. */

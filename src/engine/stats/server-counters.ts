@@ -1,9 +1,12 @@
-/** Counters for INFO. Each thread has a Float64Array and needs no lock: `counters[COUNTER.changes]++`. INFO shows the sums. */
+/**
+ * Counters for INFO. Each thread has a Float64Array and needs no lock: `counters[COUNTER.changes]++`. INFO shows the
+ * sums.
+ */
 import type { Counters } from '../../../native-free-shm/sync/counters.ts';
 
 /**
- * The counters that CONFIG RESETSTAT keeps. Save points use the changes, memory and threads in use are not statistics, and monitoring tools follow
- * the busy time of threads.
+ * The counters that CONFIG RESETSTAT keeps. Save points use the changes, memory and threads in use are not statistics,
+ * and monitoring tools follow the busy time of threads.
  */
 export const KEPT_COUNTERS: readonly string[] = [
   'fixedConnections',

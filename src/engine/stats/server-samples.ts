@@ -1,7 +1,8 @@
 /**
  * Rates and the memory peak for INFO. The acceptor takes a sample ten times a second; all threads read.
  *
- *   Float64:  [ time of the last sample, next index in the rings, memory peak, counters at the last sample, memory above maxmemory: ms in
+ *   Float64:  [ time of the last sample, next index in the rings, memory peak, counters at the last sample, memory
+ *             above maxmemory: ms in
  *               all, monotonic ms since when ]
  *             [ a ring of 16 rates per second for each of RATES ]
  */

@@ -3,8 +3,9 @@
  *
  *   Float64:  [ thread 0: microseconds of shard 0, 1, … | a free cache line ] [ thread 1 … ] …
  *
- * It comes from the timed commands, of which each counts for the others that it represents (src/engine/dispatch/command-timing.ts). So it is an
- * estimate, and an untimed command costs nothing. Each thread writes its own part only.
+ * It comes from the timed commands, of which each counts for the others that it represents
+ * (src/engine/dispatch/command-timing.ts). So it is an estimate, and an untimed command costs nothing. Each thread
+ * writes its own part only.
  */
 const LINE_DOUBLES = 16;
 

@@ -1,5 +1,6 @@
 /**
- * Time and traffic of each hash slot, for CLUSTER SLOT-STATS. Only samples come here, so all workers share one table and one lock.
+ * Time and traffic of each hash slot, for CLUSTER SLOT-STATS. Only samples come here, so all workers share one table
+ * and one lock.
  *
  *   Int32 lock | unused | Float64 for each slot: the numbers of SLOT_METRICS
  */

@@ -1,6 +1,6 @@
 /**
- * Bloom filters as a DataType. In files and payloads a filter is the value of a module with a name of Skein's own, because its bits mean nothing
- * with the hash of another server:
+ * Bloom filters as a DataType. In files and payloads a filter is the value of a module with a name of Skein's own,
+ * because its bits mean nothing with the hash of another server:
  *
  *   | module id | capacity | expansion | hashes | items | for each page that has a block, in order: its number, its bytes | end mark |
  */

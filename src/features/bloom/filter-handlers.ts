@@ -24,7 +24,10 @@ function foundRoot({ ks, entry }: CommandContext): number {
   return entry === 0 ? 0 : ks.structure(entry);
 }
 
-/** Reserves memory for `count` more items in the filter that the last look-up has found, or creates it. Returns its root, or 0 after an error. */
+/**
+ * Reserves memory for `count` more items in the filter that the last look-up has found, or creates it. Returns its
+ * root, or 0 after an error.
+ */
 function prepare(ctx: CommandContext, newShape: Shape | null, count: number, reply: ReplyWriter): number {
   const { ks, args } = ctx;
   const filters = filtersOf(ks);
@@ -59,7 +62,10 @@ export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   reply.ok();
 }
 
-/** Adds the items up to the first one that a full filter refuses. That one gets an error, and those behind it get no reply. */
+/**
+ * Adds the items up to the first one that a full filter refuses. That one gets an error, and those behind it get no
+ * reply.
+ */
 function insert(
   ctx: CommandContext,
   { shape, firstItem }: Insertion,
@@ -74,7 +80,8 @@ function insert(
   const mark = reply.mark();
   let [end, added] = [firstItem, 0];
   for (; end < count; end++) {
-    // A master with another hash may accept an item when this filter is already full. The filter must not deny it later.
+    // A master with another hash may accept an item when this filter is already full. The filter must not deny it
+    // later.
     const result = filters.add(root, buf, starts[end], ends[end], ctx.isRecord);
     if (result === ADD.full) break;
     if (result === ADD.added) added++;

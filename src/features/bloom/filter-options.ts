@@ -1,4 +1,7 @@
-/** The arguments of BF.RESERVE and BF.INSERT that describe a new filter. The functions return the text of an error if they are invalid. */
+/**
+ * The arguments of BF.RESERVE and BF.INSERT that describe a new filter. The functions return the text of an error if
+ * they are invalid.
+ */
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict, parseLong } from '../../resp/numbers.ts';
 import { extentFor, MAX_EXPANSION, MAX_HASHES, type Shape, shapeFor } from './filter-shape.ts';

@@ -1,6 +1,7 @@
 /**
- * The sizes of a Bloom filter. It is a row of layers, of which only the last takes new items. A layer with k hashes has k / ln 2 bits for each
- * item, so it is half full at its capacity and errs with a probability of 2^-k. Each layer has one hash more than the one before it.
+ * The sizes of a Bloom filter. It is a row of layers, of which only the last takes new items. A layer with k hashes has
+ * k / ln 2 bits for each item, so it is half full at its capacity and errs with a probability of 2^-k. Each layer has
+ * one hash more than the one before it.
  *
  * The formulas use no logarithm, whose last digit can depend on the platform: every replay must find the same sizes.
  */
@@ -24,7 +25,10 @@ export interface Shape {
   readonly hashes: number;
 }
 
-/** Returns the shape of a filter whose layers together err with a probability of at most `errorRate`, which is between 0 and 1. */
+/**
+ * Returns the shape of a filter whose layers together err with a probability of at most `errorRate`, which is between 0
+ * and 1.
+ */
 export function shapeFor(errorRate: number, capacity: number, expansion: number): Shape {
   let hashes = 1;
   // The later layers together err as often as the first one.
@@ -44,7 +48,10 @@ export interface Extent {
   readonly bytes: number;
 }
 
-/** Returns the fewest layers that take `items`, or all that fit the limits. These are none if the first layer is too large. */
+/**
+ * Returns the fewest layers that take `items`, or all that fit the limits. These are none if the first layer is too
+ * large.
+ */
 export function extentFor(shape: Shape, items: number): Extent {
   const maxLayers = shape.expansion === 0 ? 1 : MAX_LAYERS;
   let [layers, capacity, bytes] = [0, 0, 0];

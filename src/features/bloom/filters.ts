@@ -5,7 +5,8 @@
  *   directory   the handle of each page, or 0 while none of its bits is set
  *   page        PAGE_BYTES of bits; the last one may be shorter
  *
- * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these four numbers and the bits are the whole state.
+ * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these four numbers and the
+ * bits are the whole state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -36,7 +37,9 @@ const ROOT_BYTES = 48;
 /** The results of `add`. */
 export const ADD = { known: 0, added: 1, full: 2 } as const;
 
-/** The seed, `mix` and `bitOf` are part of the format of files: with other ones, a saved filter would deny its items. */
+/**
+ * The seed, `mix` and `bitOf` are part of the format of files: with other ones, a saved filter would deny its items.
+ */
 const hasher = new MurmurHash64(0x536b6569);
 const PROBES_PER_LAYER = MAX_HASHES + MAX_LAYERS;
 
@@ -46,7 +49,10 @@ function mix(x: number): number {
   return x ^ (x >>> 16);
 }
 
-/** Returns the bit, below `bits`, for a probe of the item in `hasher`. The usual `a + probe * b` would miss low error rates in small filters. */
+/**
+ * Returns the bit, below `bits`, for a probe of the item in `hasher`. The usual `a + probe * b` would miss low error
+ * rates in small filters.
+ */
 function bitOf(probe: number, bits: number): number {
   const low = mix((hasher.low + Math.imul(probe, 0x9e3779b9)) | 0);
   const high = mix(hasher.high ^ low);
@@ -159,7 +165,10 @@ export class Filters implements ValueKind {
     return (byte & (1 << (bit & 7))) !== 0;
   }
 
-  /** Adds the item buf[start, end), and returns one of ADD. With `overfills`, a full filter takes it too, but does not count it. */
+  /**
+   * Adds the item buf[start, end), and returns one of ADD. With `overfills`, a full filter takes it too, but does not
+   * count it.
+   */
   add(root: number, buf: Buffer, start: number, end: number, overfills: boolean): number {
     if (this.has(root, buf, start, end)) return ADD.known;
     const items = this.word(root, ROOT.items);
@@ -211,7 +220,10 @@ export class Filters implements ValueKind {
     return block;
   }
 
-  /** Returns the most bytes that adding `count` items can allocate. Root 0 stands for a filter of this shape that is created first. */
+  /**
+   * Returns the most bytes that adding `count` items can allocate. Root 0 stands for a filter of this shape that is
+   * created first.
+   */
   growthBytes(root: number, shape: Shape, count: number): number {
     const stored = (index: number): number => (root === 0 ? 0 : this.word(root, index));
     const extent = extentFor(shape, stored(ROOT.items) + count);

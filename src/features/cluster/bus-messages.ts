@@ -57,7 +57,10 @@ export class BusMessages {
     this.registry = new SubscriptionRegistry(memory.registry, 0, maxWorkers, hashKey);
   }
 
-  /** Calls `send` for each message of this node's clients. Calls `onLoss` if this thread fell a whole log behind and has skipped messages. */
+  /**
+   * Calls `send` for each message of this node's clients. Calls `onLoss` if this thread fell a whole log behind and has
+   * skipped messages.
+   */
   listen(send: (publication: Publication) => void, onLoss: () => void): void {
     const show = ({ kind, buf, aStart, aEnd, bEnd }: LogRecord): void => {
       const own = Buffer.from(buf.subarray(aStart, bEnd));

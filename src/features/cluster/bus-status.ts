@@ -1,5 +1,6 @@
 /**
- * Statistics of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the topology table has the rest.
+ * Statistics of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the
+ * topology table has the rest.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
@@ -42,7 +43,10 @@ export function createBusStatus(): BusStatusMemory {
   return { stats: sparseBytes(STATS_BYTES), linkKills: new SharedArrayBuffer(4) };
 }
 
-/** One thread's access to the shared statistics of the bus. The cluster thread publishes them, and any thread reads them. */
+/**
+ * One thread's access to the shared statistics of the bus. The cluster thread publishes them, and any thread reads
+ * them.
+ */
 export class BusStatus {
   private readonly json: SharedJson<BusStats>;
   private readonly linkKills: Int32Array;
@@ -68,7 +72,10 @@ export class BusStatus {
     return this.stats.links.reduce((sum, link) => sum + link.unsentBytes, 0);
   }
 
-  /** True while a DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and must not overtake it. */
+  /**
+   * True while a DEBUG CLUSTERLINK KILL is on its way to the cluster thread. Published messages take a shorter way, and
+   * must not overtake it.
+   */
   get expectsLinkKill(): boolean {
     return Atomics.load(this.linkKills, 0) > 0;
   }

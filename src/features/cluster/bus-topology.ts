@@ -24,7 +24,9 @@ function clusterNode(record: NodeRecord): TopologyNode {
   };
 }
 
-/** Returns the content of the topology table for a view. It has no `shares` or `workers`, which belong to cluster-ports. */
+/**
+ * Returns the content of the topology table for a view. It has no `shares` or `workers`, which belong to cluster-ports.
+ */
 export function busTopology({ currentEpoch, nodes, isUp, migrating, importing }: BusView): Topology {
   const bus = { isUp, migrating, importing };
   return { epoch: currentEpoch, nodes: nodes.map(clusterNode), shares: [], workers: [], bus };

@@ -1,4 +1,7 @@
-/** Defines two features: cluster mode, where the process is a node of a Redis Cluster, and cluster-ports, where its workers look like nodes. */
+/**
+ * Defines two features: cluster mode, where the process is a node of a Redis Cluster, and cluster-ports, where its
+ * workers look like nodes.
+ */
 
 import { debugSubcommand } from '../../commands/server/debug-commands.ts';
 import { mainPort } from '../../config/listeners.ts';

@@ -9,7 +9,9 @@ export type ClusterRequest =
   { kind: 'cluster'; orders: BusRequest[] } | { kind: 'slot-migration'; request: MigrationRequest };
 
 export type ClusterToWorker =
-  /** Asks the worker to delete the keys of slots that this node has lost, or all data. It answers with `slots-dropped`. */
+  /**
+   * Asks the worker to delete the keys of slots that this node has lost, or all data. It answers with `slots-dropped`.
+   */
   | { kind: 'drop-slots'; slots: SlotRange[] | 'all' }
   /** Asks the worker to do a step of an import. It answers with `import-worked`. */
   | { kind: 'import-work'; request: number; work: ImportWork };

@@ -1,4 +1,7 @@
-/** Runs `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that tcp-listeners.ts has opened. */
+/**
+ * Runs `cluster-ports` on the acceptor: fills the topology table from the owners of the shards and the ports that
+ * tcp-listeners.ts has opened.
+ */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { randomHex } from '../../env/random.ts';
@@ -44,7 +47,10 @@ class ClusterPorts implements NodePorts {
     return this.nodes.workerOf(node, this.owners.ofShard, this.owners.inService);
   }
 
-  /** Publishes a topology of `count` nodes whose ports follow these main ports. A port of 0 means that there is no such port. */
+  /**
+   * Publishes a topology of `count` nodes whose ports follow these main ports. A port of 0 means that there is no such
+   * port.
+   */
   publish(count: number, port: number, tlsPort: number): void {
     const { settings } = this;
     const addresses = Array.from({ length: count }, (_, node) => ({

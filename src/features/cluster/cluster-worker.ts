@@ -48,7 +48,10 @@ export function clusterWorkerPart(worker: WorkerThread): WorkerPart {
   };
 }
 
-/** Returns the function that sends orders. Those of one EXEC leave in one message, so that no packet of another node comes between them. */
+/**
+ * Returns the function that sends orders. Those of one EXEC leave in one message, so that no packet of another node
+ * comes between them.
+ */
 function orderSender({ control, start }: WorkerThread): ClusterContext['ask'] {
   const unsent = new Map<number, BusRequest[]>();
   return (session, order) => {

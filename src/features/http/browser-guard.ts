@@ -1,12 +1,14 @@
 /**
  * Keeps foreign web pages from using the server through the browser of somebody who can reach it.
  *
- * - A page of another site can send simple requests: forms, images, links. Browsers name its origin in headers, but not always. So requests
- *   that run commands also need something that such a page cannot send without being asked for permission, which this server never gives.
- * - A page can change the address behind its own name to that of this server (DNS rebinding). Then the browser takes the server for a part
- *   of the page's site. This helps only where no password is needed. So without one, the server must be reached by an address, or by a name
- *   for which no stranger can answer. A neighbour in the local network can: for `.local` (mDNS), for a name without a dot (LLMNR, NetBIOS),
- *   and for `.lan` and `.home.arpa`, where routers enter the names that devices give themselves.
+ * - A page of another site can send simple requests: forms, images, links. Browsers name its origin in headers, but not
+ *   always. So requests that run commands also need something that such a page cannot send without being asked for
+ *   permission, which this server never gives.
+ * - A page can change the address behind its own name to that of this server (DNS rebinding). Then the browser takes
+ *   the server for a part of the page's site. This helps only where no password is needed. So without one, the server
+ *   must be reached by an address, or by a name for which no stranger can answer. A neighbour in the local network can:
+ *   for `.local` (mDNS), for a name without a dot (LLMNR, NetBIOS), and for `.lan` and `.home.arpa`, where routers
+ *   enter the names that devices give themselves.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
@@ -17,7 +19,10 @@ const PUBLIC_NAME =
   'without a password, the server is only reached by IP address, as localhost, or by a name in .internal, .svc or .test';
 const PRIVATE_NAME = /^(\[.*\]|[\d.]+|localhost|.*\.(localhost|internal|test|svc))$/;
 
-/** Returns why a request is refused, or null. `isOpen` means that the default user, or the user of the request, has no password. */
+/**
+ * Returns why a request is refused, or null. `isOpen` means that the default user, or the user of the request, has no
+ * password.
+ */
 export function findForeign(headers: IncomingHttpHeaders, isOpen: boolean): string | null {
   const { origin, host = '' } = headers;
   const site = headers['sec-fetch-site'];
@@ -41,8 +46,8 @@ function isPrivate(host: string): boolean {
 }
 
 /**
- * Returns the proof that a request lacks to run commands, or null. `hasPasswordInUrl` means that the request's `_token` is, or has yet to be shown
- * to be, a real password. Any page can put some other token into the address of an image.
+ * Returns the proof that a request lacks to run commands, or null. `hasPasswordInUrl` means that the request's `_token`
+ * is, or has yet to be shown to be, a real password. Any page can put some other token into the address of an image.
  */
 export function findUnproven(headers: IncomingHttpHeaders, hasPasswordInUrl: boolean): string | null {
   const { authorization } = headers;

@@ -15,6 +15,9 @@ export interface Figures {
 export interface HttpWorker {
   readonly server: ServerContext;
   readonly memory: HttpMemory;
-  /** Opens a connection, or returns null if there are too many clients. `socket` is where the commands come from, for CLIENT LIST. */
+  /**
+   * Opens a connection, or returns null if there are too many clients. `socket` is where the commands come from, for
+   * CLIENT LIST.
+   */
   open(socket: Socket, sink: ReplySink): CommandConnection | null;
 }

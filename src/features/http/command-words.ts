@@ -1,4 +1,7 @@
-/** Commands as clients write them in JSON: arrays of strings and numbers. `{"base64":"…"}` stands for bytes that are no text. */
+/**
+ * Commands as clients write them in JSON: arrays of strings and numbers. `{"base64":"…"}` stands for bytes that are no
+ * text.
+ */
 
 import type { CommandDirectory, CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { CommandArgument, CommandWords } from './command-frames.ts';
@@ -16,7 +19,10 @@ const MAX_NAMES = 2000;
 /** Matches every number that a double might not give back as it was written, and some strings. */
 const INEXACT_NUMBER = /[[,]\s*(-0|-?\d{16}|-?\d{1,15}[.eE])/;
 
-/** Returns undefined if the body is not JSON. A number in an array that might lose digits becomes the string with which it was written. */
+/**
+ * Returns undefined if the body is not JSON. A number in an array that might lose digits becomes the string with which
+ * it was written.
+ */
 export function parseJson(body: Buffer): unknown {
   try {
     const text = body.toString();

@@ -8,8 +8,8 @@ export interface Credentials {
 }
 
 /**
- * Parses the Authorization header, and returns null if it is not valid. A Bearer token is `name:password`, or the password of the default user. A
- * token whose part before the colon is no user (`isUser`) is a password as a whole.
+ * Parses the Authorization header, and returns null if it is not valid. A Bearer token is `name:password`, or the
+ * password of the default user. A token whose part before the colon is no user (`isUser`) is a password as a whole.
  */
 export function readCredentials(authorization: string, isUser: (name: string) => boolean): Credentials | null {
   const blank = authorization.indexOf(' ');

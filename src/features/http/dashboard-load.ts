@@ -1,9 +1,9 @@
 /**
- * The load that the dashboard's own requests cause, so that its charts can leave it out. INFO and the metrics count these requests like all
- * others: any client can claim to be the dashboard.
+ * The load that the dashboard's own requests cause, so that its charts can leave it out. INFO and the metrics count
+ * these requests like all others: any client can claim to be the dashboard.
  *
- * The worker reads its own statistics before and after such a request, so other commands pay nothing. A command that has to wait runs
- * later, and counts as load.
+ * The worker reads its own statistics before and after such a request, so other commands pay nothing. A command that
+ * has to wait runs later, and counts as load.
  *
  *   Int32 lock │ Float64: COUNTS │ the buckets of one latency histogram │ calls and errors of each command
  */

@@ -36,7 +36,10 @@ class EventStream implements ReplySink {
   private hasBegun = false;
   /** The bytes of replies whose events wait for the client. They count for client-output-buffer-limit. */
   private kept = 0;
-  /** Replies that came while the response was full, from `laterStart` on. As events they would take many times their size of the heap. */
+  /**
+   * Replies that came while the response was full, from `laterStart` on. As events they would take many times their
+   * size of the heap.
+   */
   private later = new ReplyWriter(1024);
   private laterStart = 0;
 

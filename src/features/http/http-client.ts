@@ -1,8 +1,9 @@
 /**
- * The client behind one HTTP connection. It keeps a session with the user of the last request, so that the next one has nothing to set up.
+ * The client behind one HTTP connection. It keeps a session with the user of the last request, so that the next one has
+ * nothing to set up.
  *
- * HTTP requests are independent of each other. So a request that leaves something behind in the session (SELECT, WATCH, an open MULTI, RESET) ends
- * it, and so does another user, or a change of the user's password or rights.
+ * HTTP requests are independent of each other. So a request that leaves something behind in the session (SELECT, WATCH,
+ * an open MULTI, RESET) ends it, and so does another user, or a change of the user's password or rights.
  */
 
 import type { Socket } from 'node:net';
@@ -28,12 +29,18 @@ const MAX_WAITING = 1000;
 /** The waiting requests of a client that has not logged in may use this much of the heap. */
 const MAX_ANONYMOUS_WAITING_BYTES = 64 * 1024;
 
-/** The rest of a longer request of the dashboard counts as load, because a measured one does not pause for other clients. */
+/**
+ * The rest of a longer request of the dashboard counts as load, because a measured one does not pause for other
+ * clients.
+ */
 const MAX_MEASURED_MS = 50;
 const MAX_MEASURED_COMMANDS = 2000;
 const DASHBOARD_LIBRARY = 'skein-dashboard';
 
-/** node:http keeps its parser on the socket. If `onIncoming` returns this value, the parser ends its run as it does for an upgrade. */
+/**
+ * node:http keeps its parser on the socket. If `onIncoming` returns this value, the parser ends its run as it does for
+ * an upgrade.
+ */
 const STOP_PARSING = 2;
 type ParsedSocket = Socket & { parser?: { onIncoming: () => number } | null };
 
@@ -119,12 +126,16 @@ export class HttpClient implements ReplySink {
 
   private disconnect(): void {
     this.socket.destroy();
-    // Node.js would parse the rest of its read, which can be thousands of requests, and keep them until all other sockets have been read.
+    // Node.js would parse the rest of its read, which can be thousands of requests, and keep them until all other
+    // sockets have been read.
     const { parser } = this.socket as ParsedSocket;
     if (parser) parser.onIncoming = () => STOP_PARSING;
   }
 
-  /** Ends an answered request. The next one waits until the system has taken the response, so unread responses do not pile up. */
+  /**
+   * Ends an answered request. The next one waits until the system has taken the response, so unread responses do not
+   * pile up.
+   */
   finish(exchange: HttpExchange): void {
     this.sink = null;
     if (!this.isClosed) this.account.release(exchange.reservedBytes);
@@ -164,7 +175,10 @@ export class HttpClient implements ReplySink {
     return this.worker.server;
   }
 
-  /** Returns true if the session is that of a request with this header or token, is as new, and the user has not changed since it began. */
+  /**
+   * Returns true if the session is that of a request with this header or token, is as new, and the user has not changed
+   * since it began.
+   */
   isEntered(authorization: string): boolean {
     this.worker.server.users.sync();
     const { connection, user } = this;
@@ -172,7 +186,10 @@ export class HttpClient implements ReplySink {
     return this.authorization === authorization && user?.passwords === this.passwords;
   }
 
-  /** Begins a session. Returns null, or the error. `credentials` are those in `authorization`, which is '' for the default user. */
+  /**
+   * Begins a session. Returns null, or the error. `credentials` are those in `authorization`, which is '' for the
+   * default user.
+   */
   enter(authorization: string, credentials: Credentials | null): string | null {
     this.leave();
     this.connection = this.worker.open(this.socket, this);
@@ -220,7 +237,9 @@ export class HttpClient implements ReplySink {
     this.connection?.run(frames.buf, 0, frames.pos);
   }
 
-  /** Notes whether the current request is one that the dashboard leaves out of its charts. The session must have begun. */
+  /**
+   * Notes whether the current request is one that the dashboard leaves out of its charts. The session must have begun.
+   */
   recordSender(isDashboard: boolean): void {
     this.isDashboardRequest = isDashboard;
     if (!isDashboard || this.isDashboardSession) return;

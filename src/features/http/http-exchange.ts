@@ -7,7 +7,10 @@ import type { BodyHolder } from './incoming-request.ts';
 
 const JSON_TYPE = 'application/json';
 const NO_BYTES = Buffer.alloc(0);
-/** The objects of a request and its response take about this much of the heap, and so does each name and value of a header. */
+/**
+ * The objects of a request and its response take about this much of the heap, and so does each name and value of a
+ * header.
+ */
 const REQUEST_HEAP_BYTES = 2048;
 const HEADER_HEAP_BYTES = 64;
 const CHUNK_HEAP_BYTES = 256;
@@ -75,7 +78,10 @@ export class HttpExchange implements BodyHolder {
     return this.queryToken !== '';
   }
 
-  /** Enters a session of the user whom the request names. If that is not possible, it answers with an error and returns false. */
+  /**
+   * Enters a session of the user whom the request names. If that is not possible, it answers with an error and returns
+   * false.
+   */
   enter(): boolean {
     const { client } = this;
     const header = this.request.headers.authorization;
@@ -131,7 +137,8 @@ export class HttpExchange implements BodyHolder {
   send(status: number, type: string, body: string | Buffer): void {
     if (this.isFinished) return;
     const headers = ['Content-Type', type, 'Content-Length', String(Buffer.byteLength(body))];
-    // With Upstash, a client sends the token of its last write, and a replica waits for that write. Here all threads read the same memory.
+    // With Upstash, a client sends the token of its last write, and a replica waits for that write. Here all threads
+    // read the same memory.
     if (this.request.headers['upstash-sync-token'] !== undefined)
       headers.push('Upstash-Sync-Token', this.client.server.runId);
     this.response.writeHead(status, headers);

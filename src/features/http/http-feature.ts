@@ -1,4 +1,7 @@
-/** The feature HTTP: metrics, REST commands and the dashboard. It is always on, because CONFIG SET can open its port at any time. */
+/**
+ * The feature HTTP: metrics, REST commands and the dashboard. It is always on, because CONFIG SET can open its port at
+ * any time.
+ */
 
 import type { AddressInfo } from 'node:net';
 import { addressText, reachableHost } from '../../env/addresses.ts';

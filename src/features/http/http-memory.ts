@@ -1,4 +1,7 @@
-/** The shared memory of the dashboard's figures. Nothing writes to it without an HTTP port, so the system then gives it no pages. */
+/**
+ * The shared memory of the dashboard's figures. Nothing writes to it without an HTTP port, so the system then gives it
+ * no pages.
+ */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The time between two samples of the history. */

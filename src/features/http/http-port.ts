@@ -29,7 +29,10 @@ const CHECK_MS = 2000;
 const MAX_HEADER_BYTES = 16 * 1024;
 /** Node.js keeps two strings for each header, however short it is. */
 const MAX_HEADERS = 128;
-/** Node.js keeps the headers of an unfinished request, so a connection can take up to 64 KiB of the heap without a login. */
+/**
+ * Node.js keeps the headers of an unfinished request, so a connection can take up to 64 KiB of the heap without a
+ * login.
+ */
 const MAX_STRANGERS = HEAP_SHARE.request / (64 * 1024);
 
 /** Owns the adopted sockets until they close. With too many that have not logged in, it drops the oldest of those. */
@@ -64,7 +67,8 @@ export class HttpPort {
       },
       (request, response) => this.onRequest(request, response),
     );
-    // Node.js would itself answer this and a missing Host header, and its answers would pile up past the limits of HttpClient.
+    // Node.js would itself answer this and a missing Host header, and its answers would pile up past the limits of
+    // HttpClient.
     this.server.on('checkExpectation', (request, response) => this.onRequest(request, response));
     this.server.maxHeadersCount = MAX_HEADERS + 1;
     // This event makes the server check its timeouts, although it does not listen.
@@ -87,7 +91,10 @@ export class HttpPort {
     socket.resume();
   }
 
-  /** Adds a stranger, and drops the oldest if there are too many. Refusing the newest would let strangers lock out all users. */
+  /**
+   * Adds a stranger, and drops the oldest if there are too many. Refusing the newest would let strangers lock out all
+   * users.
+   */
   private addStranger(socket: Socket): void {
     this.strangers.add(socket);
     if (this.strangers.size <= MAX_STRANGERS) return;
@@ -158,7 +165,10 @@ function isAllowed(exchange: HttpExchange, route: Route): boolean {
   return false;
 }
 
-/** Answers with an error and returns false if a foreign web page may have sent the request. `hasNoPassword` concerns its user. */
+/**
+ * Answers with an error and returns false if a foreign web page may have sent the request. `hasNoPassword` concerns its
+ * user.
+ */
 function passesGuard(exchange: HttpExchange, route: Route, hasNoPassword: boolean): boolean {
   const { headers } = exchange.request;
   const error =

@@ -1,4 +1,7 @@
-/** The routes of the HTTP port. A path whose first word is not in the table is a command, as in Upstash's REST interface. */
+/**
+ * The routes of the HTTP port. A path whose first word is not in the table is a command, as in Upstash's REST
+ * interface.
+ */
 
 import { streamEvents } from './event-streams.ts';
 import { answerLiveness, answerReadiness } from './health-checks.ts';
@@ -10,8 +13,9 @@ import { answerStats } from './server-stats.ts';
 export interface Route {
   readonly methods: readonly string[];
   /**
-   * The access that the route needs. 'nobody' works without a user. 'info' needs one who may run INFO, and so does 'metrics' unless
-   * http-open-metrics is set. 'commands' runs commands, so foreign web pages must be unable to send it.
+   * The access that the route needs. 'nobody' works without a user. 'info' needs one who may run INFO, and so does
+   * 'metrics' unless http-open-metrics is set. 'commands' runs commands, so foreign web pages must be unable to send
+   * it.
    */
   readonly needs: 'nobody' | 'info' | 'metrics' | 'commands';
   /** Answers by `exchange.send` or one of its relatives. A rejected promise becomes status 500. */

@@ -2,7 +2,10 @@
 import { IncomingMessage } from 'node:http';
 
 export interface BodyHolder {
-  /** Reserves memory for a chunk of `bytes` that waits. Returns false if the chunk is to be dropped, because nobody will read it. */
+  /**
+   * Reserves memory for a chunk of `bytes` that waits. Returns false if the chunk is to be dropped, because nobody will
+   * read it.
+   */
   holdChunk(bytes: number): boolean;
 }
 

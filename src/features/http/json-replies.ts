@@ -4,7 +4,8 @@
  *   single     {"result":"value"}                     or {"error":"ERR …"}
  *   several    [{"result":"OK"},{"error":"ERR …"}]    for each command, or for each element of the reply to EXEC
  *
- * Invariant: between two pieces the state consists of numbers. So replies may come in several ranges, each with whole replies.
+ * Invariant: between two pieces the state consists of numbers. So replies may come in several ranges, each with whole
+ * replies.
  */
 const PLUS = 43;
 const MINUS = 45;
@@ -32,7 +33,10 @@ export class JsonReplies {
   /** The end of a long string that is converted only in part, or 0 if there is none. */
   private stringEnd = 0;
 
-  /** `commands` is the number of replies that make an array, or 0 for a single reply without an array. For `objectDepth`, see the field. */
+  /**
+   * `commands` is the number of replies that make an array, or 0 for a single reply without an array. For
+   * `objectDepth`, see the field.
+   */
   constructor(commands: number, objectDepth: number, isBase64: boolean) {
     if (commands > 0) this.missing.push(commands);
     this.objectDepth = objectDepth;

@@ -1,5 +1,6 @@
 /**
- * The samples of the last hour, so that the dashboard's charts are full when it opens. Worker 0 adds them, and any worker reads them.
+ * The samples of the last hour, so that the dashboard's charts are full when it opens. Worker 0 adds them, and any
+ * worker reads them.
  *
  *   Int32 lock │ Int32 next row │ rows of Float64: the time, then MEASURES, with NaN for null
  */
@@ -40,7 +41,10 @@ export class LoadHistory {
     unlockWord(i32, LOCK);
   }
 
-  /** Returns the samples of the hour before `nowMs` (unix ms), oldest first. It leaves out those from before the clock was set back. */
+  /**
+   * Returns the samples of the hour before `nowMs` (unix ms), oldest first. It leaves out those from before the clock
+   * was set back.
+   */
   read(nowMs: number): Sample[] {
     lockWord(this.i32, LOCK);
     const [rows, next] = [this.rows.slice(), this.i32[NEXT_ROW]];

@@ -1,11 +1,16 @@
-/** Answers the request of a connection that the server does not serve. It runs on the acceptor, without Node's HTTP server. */
+/**
+ * Answers the request of a connection that the server does not serve. It runs on the acceptor, without Node's HTTP
+ * server.
+ */
 import type { Socket } from 'node:net';
 import { closeWith, TOO_MANY } from '../../server/net/refused-connections.ts';
 
 const MAX_HEAD_BYTES = 16 * 1024;
 const LIVENESS = /^(GET|HEAD) \/healthz[ /?]/;
 
-/** See FeaturePort.refuse. The answer waits for all headers, because a close with unread bytes resets the connection. */
+/**
+ * See FeaturePort.refuse. The answer waits for all headers, because a close with unread bytes resets the connection.
+ */
 export function refuseHttp(socket: Socket, reply: string): void {
   let head = '';
   const read = (chunk: Buffer): void => {

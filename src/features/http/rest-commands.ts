@@ -59,7 +59,10 @@ function runOne(exchange: HttpExchange, words: CommandWords): void {
   run(exchange, [words], true);
 }
 
-/** Runs the commands. With `isSingle` the answer is not in an array, and its status tells whether the command has failed. */
+/**
+ * Runs the commands. With `isSingle` the answer is not in an array, and its status tells whether the command has
+ * failed.
+ */
 function run(exchange: HttpExchange, commands: readonly CommandWords[], isSingle: boolean): void {
   const { headers } = exchange.request;
   const format = headers['upstash-response-format'] ?? 'json';

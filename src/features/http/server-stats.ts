@@ -1,4 +1,7 @@
-/** Serves `/figures`, the dashboard's statistics, and `/figures/history`. All counts begin with the process, so that readers can compute differences. */
+/**
+ * Serves `/figures`, the dashboard's statistics, and `/figures/history`. All counts begin with the process, so that
+ * readers can compute differences.
+ */
 
 import type { ServerContext } from '../../engine/api/session/session.ts';
 import { infoCommands } from '../../engine/api/spec/info-commands.ts';

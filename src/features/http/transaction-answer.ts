@@ -1,4 +1,7 @@
-/** Takes the replies of a transaction: OK for MULTI, QUEUED for each command, and the reply of EXEC, which alone is the answer. */
+/**
+ * Takes the replies of a transaction: OK for MULTI, QUEUED for each command, and the reply of EXEC, which alone is the
+ * answer.
+ */
 
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';

@@ -1,4 +1,7 @@
-/** Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string, the text. */
+/**
+ * Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string,
+ * the text.
+ */
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import { moduleReaders } from '../../storage/keyspace/rdb/module-values.ts';

@@ -1,4 +1,7 @@
-/** What other features need to read documents. The shard's latch must be held, and values are valid only until the document changes. */
+/**
+ * What other features need to read documents. The shard's latch must be held, and values are valid only until the
+ * document changes.
+ */
 
 import type { Budget } from '../../engine/api/budget.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -18,8 +21,8 @@ export function openRoot(ks: Keyspace, keyHash: number, root: number, budget: Bu
 }
 
 /**
- * Returns the document of `entry`, for `allMatches`. A number is the text buf[start, end); other values may lie in several pieces, so they are read
- * with `string`, `each` or `copy`. All of these draw from `budget`.
+ * Returns the document of `entry`, for `allMatches`. A number is the text buf[start, end); other values may lie in
+ * several pieces, so they are read with `string`, `each` or `copy`. All of these draw from `budget`.
  */
 export function openDocument(ks: Keyspace, entry: number, budget: Budget): JsonValue {
   return openRoot(ks, ks.hashOf(entry), ks.structure(entry), budget);

@@ -1,6 +1,6 @@
 /**
- * The DUMP payload of a key. A large value is read in steps, as a reader of block versions: its lock stops clients, but not expiry, eviction
- * or a load.
+ * The DUMP payload of a key. A large value is read in steps, as a reader of block versions: its lock stops clients, but
+ * not expiry, eviction or a load.
  */
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
@@ -39,7 +39,10 @@ export interface DumpTarget {
   readonly allowsLoss: boolean;
 }
 
-/** `gone` means that the key does not exist, `ask` that its form depends on the dialect, and `lossy` that the dialect lacks some of its data. */
+/**
+ * `gone` means that the key does not exist, `ask` that its form depends on the dialect, and `lossy` that the dialect
+ * lacks some of its data.
+ */
 type NoDump = 'gone' | 'ask' | 'lossy';
 
 /** Returns the payload and expiry time of a key, or why there is none. */
@@ -67,7 +70,8 @@ export async function dumpKey(
   });
   if (!(dump instanceof LargeDump)) return dump;
   while (await shardSteps.read(shard, () => dump.step()));
-  // An incomplete dump means that writes to other keys have used up snapshot-memory. They would do so again, so the retry takes no steps.
+  // An incomplete dump means that writes to other keys have used up snapshot-memory. They would do so again, so the
+  // retry takes no steps.
   return dump.isComplete ? dump : dumpKey(worker, db, key, target, false);
 }
 

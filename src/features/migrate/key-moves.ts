@@ -43,12 +43,18 @@ export class KeyMoves {
     return this.last.size === 0;
   }
 
-  /** Makes the moves under way keep their keys, also if this server is promoted again, because the changes of a new master pass the locks. */
+  /**
+   * Makes the moves under way keep their keys, also if this server is promoted again, because the changes of a new
+   * master pass the locks.
+   */
   recordNewMaster(): void {
     for (const transfer of this.transfers) transfer.hasNewMaster = true;
   }
 
-  /** Locks the keys and parks the client of `ctx`, which gets its reply later. Returns false if there is no memory for the locks. */
+  /**
+   * Locks the keys and parks the client of `ctx`, which gets its reply later. Returns false if there is no memory for
+   * the locks.
+   */
   begin(ctx: CommandContext, command: CommandInfo, order: KeyMoveRequest): boolean {
     const { worker, last } = this;
     const locks = this.lock(ctx, order.keys);

@@ -66,7 +66,10 @@ export class KeyTransfer {
     return (this.worker.access.stateBits() & STATE.replica) !== 0;
   }
 
-  /** True if the server has got a new master since the move began. The role changes before this worker hears of that master. */
+  /**
+   * True if the server has got a new master since the move began. The role changes before this worker hears of that
+   * master.
+   */
   private get isDemoted(): boolean {
     return this.hasNewMaster || (this.isReplica && !this.wasReplica);
   }
@@ -156,7 +159,10 @@ export class KeyTransfer {
     return dump;
   }
 
-  /** Returns true for a history key right after its key. The arrival of a key begins a history at the target, which the real one must replace. */
+  /**
+   * Returns true for a history key right after its key. The arrival of a key begins a history at the target, which the
+   * real one must replace.
+   */
   private followsItsKey(at: number): boolean {
     const { keys } = this.order;
     if (!this.isCluster || at === 0 || !isHistoryKey(keys[at], 0, keys[at].length)) return false;
@@ -168,7 +174,8 @@ export class KeyTransfer {
 
   private isTaken(key: Buffer, line: string): boolean {
     if (line === '+OK') return true;
-    // Requests that got ASK have made the target write this key by itself. It is newer, and must not stop the resharding.
+    // Requests that got ASK have made the target write this key by itself. It is newer, and must not stop the
+    // resharding.
     const hasHistories = this.worker.executor.ctx.versions!.rules !== null;
     const isOwn = isSessionKey(key, 0, key.length) || (hasHistories && isHistoryKey(key, 0, key.length));
     if (isOwn && line.startsWith('-BUSYKEY') && this.isMigrating()) return true;
@@ -177,7 +184,8 @@ export class KeyTransfer {
   }
 
   /**
-   * Returns why a key must stay, or null. It runs under the latch: once CLUSTER MIGRATESLOTS holds a slot, a deletion may not reach the next owner.
+   * Returns why a key must stay, or null. It runs under the latch: once CLUSTER MIGRATESLOTS holds a slot, a deletion
+   * may not reach the next owner.
    */
   private refuseDeletion(key: Buffer): string | null {
     if (this.isDemoted) return DEMOTED;

@@ -9,7 +9,10 @@ import type { KeyMoveRequest } from './key-move.ts';
 const MAX_IDLE_LINKS = 64;
 const IDLE_MS = 10_000;
 
-/** Returns the cache key of a link. It has the credentials: a client without the password must not get a link that another has authenticated. */
+/**
+ * Returns the cache key of a link. It has the credentials: a client without the password must not get a link that
+ * another has authenticated.
+ */
 const nameOf = ({ host, port, credentials }: KeyMoveRequest): string => JSON.stringify([host, port, credentials]);
 
 /** Keeps one idle link per address and credentials, for ten seconds. A link from `open` must go to `giveBack`. */
@@ -28,8 +31,8 @@ export class LinkCache {
   }
 
   /**
-   * Returns a link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong database, or into a dead
-   * connection. Rejects with RespLinkError.
+   * Returns a link that has just answered AUTH and SELECT, or the target's error line. So no key goes to the wrong
+   * database, or into a dead connection. Rejects with RespLinkError.
    */
   async open(order: KeyMoveRequest): Promise<RespLink | string> {
     const { host, port, db, credentials, timeoutMs } = order;
@@ -52,8 +55,8 @@ export class LinkCache {
   }
 
   /**
-   * Returns the dialect of a link's target, which is asked once. If it refuses INFO, it gets Skein's own: then it takes a value whole, or rejects it.
-   * Rejects with RespLinkError.
+   * Returns the dialect of a link's target, which is asked once. If it refuses INFO, it gets Skein's own: then it takes
+   * a value whole, or rejects it. Rejects with RespLinkError.
    */
   async dialectOf(link: RespLink): Promise<Dialect> {
     if (!this.dialects.has(link)) {

@@ -49,7 +49,10 @@ function readOrder(args: Args): Omit<KeyMoveRequest, 'keys'> | string {
   return { ...options, host: args.text(1), port, db, timeoutMs: timeoutMs > 0 ? timeoutMs : DEFAULT_TIMEOUT_MS };
 }
 
-/** Returns the error for callers that cannot run MIGRATE, or null. They must have their reply before they release their latches. */
+/**
+ * Returns the error for callers that cannot run MIGRATE, or null. They must have their reply before they release their
+ * latches.
+ */
 function refusalOf(ctx: CommandContext): string | null {
   if (ctx.inScript) return 'ERR MIGRATE is not allowed from scripts';
   if (!ctx.isRecord && ctx.session?.server.journals[0].feedsKeeper)
@@ -75,7 +78,10 @@ export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (!features.migrate!.begin(ctx, commands.lookupOwn(args)!, { ...order, keys })) reply.error(ERR.OOM);
 }
 
-/** Returns a key and its history key. In a cluster they move together, the key first: apart, each node would have half a history. */
+/**
+ * Returns a key and its history key. In a cluster they move together, the key first: apart, each node would have half a
+ * history.
+ */
 function withHistory(ctx: CommandContext, name: string): string[] {
   const key = Buffer.from(keyOfHistory(name) ?? name, 'latin1');
   const ks = ctx.spaceOf(ctx.shardOfKey(key, 0, key.length));

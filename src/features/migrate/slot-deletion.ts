@@ -6,10 +6,16 @@ import { markerKey } from '../../storage/keyspace/own-keys.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { entryOf } from '../nodes/held-slots.ts';
 
-/** Paused writes do not stop the deletion, as in Redis: later cluster updates wait for it, and one of them may be what resumes writes. */
+/**
+ * Paused writes do not stop the deletion, as in Redis: later cluster updates wait for it, and one of them may be what
+ * resumes writes.
+ */
 const DELETION: Deletion = { db: 0, event: null, waitBits: () => STATE.snapshotFull };
 
-/** Deletes the keys of `slots`, and returns their number. `goesOn` is asked under the latch before each step; false leaves the rest of that slot. */
+/**
+ * Deletes the keys of `slots`, and returns their number. `goesOn` is asked under the latch before each step; false
+ * leaves the rest of that slot.
+ */
 export async function deleteSlotKeys(
   { access, executor, shardSteps }: WorkerThread,
   slots: Iterable<number>,

@@ -1,17 +1,20 @@
 /**
- * After a timeout or a broken link both nodes may have a key. If a client then deleted it here, ASK would lead to the old copy. So the copy
- * is removed before the key is unlocked.
+ * After a timeout or a broken link both nodes may have a key. If a client then deleted it here, ASK would lead to the
+ * old copy. So the copy is removed before the key is unlocked.
  */
 
 import { type RespLink, RespLinkError } from '../../server/net/outgoing/resp-link.ts';
 import type { KeyMoveRequest } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 
-/** How long a silent target may keep the keys locked after the timeout: once for its replies, and once for the removal. */
+/**
+ * How long a silent target may keep the keys locked after the timeout: once for its replies, and once for the removal.
+ */
 export const STRAY_TIMEOUT_MS = 5000;
 
 /**
- * Deletes the target's copies of `keys` while `isMigrating` says that this node's keys are the valid ones. Returns why copies may be left, or null.
+ * Deletes the target's copies of `keys` while `isMigrating` says that this node's keys are the valid ones. Returns why
+ * copies may be left, or null.
  */
 export async function removeStrayCopies(
   links: LinkCache,

@@ -46,7 +46,9 @@ export function timeOfEntry(entry: Buffer): number {
   return entry.readDoubleLE(1);
 }
 
-/** Splits a log entry into its parts without copying the records. Throws BadEntryError if the log entry is malformed. */
+/**
+ * Splits a log entry into its parts without copying the records. Throws BadEntryError if the log entry is malformed.
+ */
 export function partsOfEntry(entry: Buffer): EntryPart[] {
   if (entry.length < ENTRY_HEAD_BYTES || entry[0] !== VERSION)
     throw new BadEntryError('a log entry has an unknown format');

@@ -1,12 +1,13 @@
 /**
- * The leader's side of the journals: copies published records into log entries, and moves the durable positions when log entries commit.
+ * The leader's side of the journals: copies published records into log entries, and moves the durable positions when
+ * log entries commit.
  *
  *                  durable              written               head
  *   journal  ─────────┬────────────────────┬───────────────────┬────
  *           committed │ in log entries          │ for the next cut  │
  *
- * Invariant 1: a log entry ends at heads that all shards had at one moment, between transactions. So each operation in the log has in front of
- *              it all operations that it may have seen (rule "a log entry is a moment").
+ * Invariant 1: a log entry ends at heads that all shards had at one moment, between transactions. So each operation in
+ *              the log has in front of it all operations that it may have seen (rule "a log entry is a moment").
  */
 
 import Denque from 'denque';
@@ -86,7 +87,10 @@ export class EntryCutter {
     return (this.headLows[i] - i32[writtenLow]) >>> 0;
   }
 
-  /** Reads the heads until they equal those read before. The loop ends, because writers wait for their replies or for free space in the journal. */
+  /**
+   * Reads the heads until they equal those read before. The loop ends, because writers wait for their replies or for
+   * free space in the journal.
+   */
   private captureHeads(): void {
     const { i32 } = this.words[0];
     for (let tries = 1; ; tries++) {

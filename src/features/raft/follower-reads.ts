@@ -18,7 +18,10 @@ export function tokenOf(regions: readonly RegionWords[]): string {
   return regions.map(({ number, status }) => `${number}:${status[STATUS.committed]}`).join();
 }
 
-/** Returns the indexes by region, or null if the token is malformed. Tokens may be joined by commas: the highest index counts. */
+/**
+ * Returns the indexes by region, or null if the token is malformed. Tokens may be joined by commas: the highest index
+ * counts.
+ */
 export function parseToken(token: string): number[] | null {
   if (token.length > MAX_TOKEN_LENGTH || !TOKEN.test(token)) return null;
   const indexes: number[] = [];
@@ -33,7 +36,10 @@ export function parseToken(token: string): number[] | null {
 let lastToken = '';
 let lastIndexes: number[] = [];
 
-/** Returns the token's index for a region. A region that it does not name was split off later, so the index of its parent counts. */
+/**
+ * Returns the token's index for a region. A region that it does not name was split off later, so the index of its
+ * parent counts.
+ */
 function indexIn(token: string, region: number): number {
   if (token !== lastToken) lastIndexes = parseToken((lastToken = token))!;
   return lastIndexes[region] ?? (region === 0 ? 0 : indexIn(token, parentOfRegion(region)));
@@ -46,7 +52,10 @@ function lacksSplit({ regionOfShard }: RaftWords, region: number): boolean {
   return false;
 }
 
-/** Returns true if this node follows the region, and its data is recent enough for the connection's read mode (`stale` or `after`). */
+/**
+ * Returns true if this node follows the region, and its data is recent enough for the connection's read mode (`stale`
+ * or `after`).
+ */
 export function followerServes(
   raft: RaftWords,
   { mode, status, number }: RegionWords,

@@ -2,7 +2,10 @@ import { encodeMembers } from './core/members.ts';
 import type { Members } from './core/raft-types.ts';
 import type { Done, RegionStore } from './region-ports.ts';
 
-/** Makes the empty store of region 0 that of a new group. `snapshotPath` names a synced file with the data that it begins with. */
+/**
+ * Makes the empty store of region 0 that of a new group. `snapshotPath` names a synced file with the data that it
+ * begins with.
+ */
 export function foundGroup(
   store: RegionStore,
   members: Members,

@@ -1,10 +1,13 @@
 /**
- * The first start with `raft-peers`, without sockets or files: what a node without a group answers, and what it does with the answers of all peers.
+ * The first start with `raft-peers`, without sockets or files: what a node without a group answers, and what it does
+ * with the answers of all peers.
  *
- * Invariant 1: only the first peer founds, and only after the same peers have said in two rounds that they have no group.
- * Invariant 2: all peers are voters from the first log entry on, under ids that they have stored. So no write rests on one disk.
- * Invariant 3: a node that has answered the second round drops what it had heard of a group until then. That group's disks are gone.
- * All of this assumes that an entry of the list leads to one server at a time.
+ * Invariant 1: only the first peer founds, and only after the same peers have said in two rounds that they have no
+ *              group.
+ * Invariant 2: all peers are voters from the first log entry on, under ids that they have stored. So no write rests on
+ *              one disk.
+ * Invariant 3: a node that has answered the second round drops what it had heard of a group until then. That group's
+ *              disks are gone. All of this assumes that an entry of the list leads to one server at a time.
  */
 import { isVoter } from './core/members.ts';
 import type { Member, Members, NodeAddress, NodeId } from './core/raft-types.ts';
@@ -41,7 +44,10 @@ export type FirstStep =
   | { kind: 'refuse-data' }
   | { kind: 'confirm' }
   | { kind: 'found'; members: Members }
-  /** The founder has made this node a voter already. The node stores `firstMembers` as its first log entry, so the group outlives the founder. */
+  /**
+   * The founder has made this node a voter already. The node stores `firstMembers` as its first log entry, so the group
+   * outlives the founder.
+   */
   | { kind: 'accept'; group: GroupFacts; firstMembers?: Members }
   | { kind: 'join'; group: GroupFacts; leader: Member; address: NodeAddress };
 
@@ -62,7 +68,9 @@ export class Founding {
   /** True if the answers of the present round must not lead into a group (invariant 3). */
   isRoundVoid = false;
 
-  /** `peers` has `host:port` of each entry. `addressAt` returns the address of this node, given that it is that entry. */
+  /**
+   * `peers` has `host:port` of each entry. `addressAt` returns the address of this node, given that it is that entry.
+   */
   constructor(node: NodeId, peers: readonly string[], hasData: boolean, addressAt: (entry: number) => NodeAddress) {
     this.own = { kind: 'waiting', node, peers, address: null, hasData };
     this.addressAt = addressAt;

@@ -1,10 +1,11 @@
 /**
- * The version of a group says what all its members understand. A log entry, message, call or file that an earlier program cannot read may be
- * used only if `allUnderstand` says so. docs/internals/formats.md lists the versions.
+ * The version of a group says what all its members understand. A log entry, message, call or file that an earlier
+ * program cannot read may be used only if `allUnderstand` says so. docs/internals/formats.md lists the versions.
  *
- * Invariant 1: the leader of region 0 raises the version only while every member, also every learner, has announced it on an open link.
- *              A new group has the version of its founder.
- * Invariant 2: the version counts as soon as it is in the log, like the members. From then on the node refuses older programs.
+ * Invariant 1: the leader of region 0 raises the version only while every member, also every learner, has announced it
+ *              on an open link. A new group has the version of its founder.
+ * Invariant 2: the version counts as soon as it is in the log, like the members. From then on the node refuses older
+ *              programs.
  */
 import type { Members } from './core/raft-types.ts';
 

@@ -1,4 +1,7 @@
-/** The group as this node knows it, read from the shared words. INFO, CLUSTER, SENTINEL and the routing of commands use it. */
+/**
+ * The group as this node knows it, read from the shared words. INFO, CLUSTER, SENTINEL and the routing of commands use
+ * it.
+ */
 import { isVoter, NO_MEMBERS } from './core/members.ts';
 import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
 import { versionOf } from './group-version.ts';
@@ -68,7 +71,9 @@ export function nodeName(raft: RaftWords, id: NodeId): string {
   return (id.toString(16).padStart(8, '0') + (raft.node.read()?.groupId ?? '')).padEnd(40, '0').slice(0, 40);
 }
 
-/** Returns the age of a region's data: it lacks at most the writes of this many ms. Returns -1 if the age is unknown. */
+/**
+ * Returns the age of a region's data: it lacks at most the writes of this many ms. Returns -1 if the age is unknown.
+ */
 export function dataAgeMs({ status }: RegionWords, uptimeMs: number): number {
   const age = uptimeMs - status[STATUS.freshAtMs];
   return Number.isFinite(age) ? Math.max(Math.ceil(age), 0) : -1;

@@ -56,7 +56,10 @@ function regionFields(raft: RaftWords, region: RegionWords, uptimeMs: number) {
 
 type RegionFields = ReturnType<typeof regionFields>;
 
-/** Returns the fields of all regions together. Each that can show trouble shows that of any region. The log indexes and the lease are those of region 0. */
+/**
+ * Returns the fields of all regions together. Each that can show trouble shows that of any region. The log indexes and
+ * the lease are those of region 0.
+ */
 function groupFields(raft: RaftWords, regions: readonly RegionFields[]): RegionFields {
   const [first] = regions;
   const voters = membersOf(raft).filter(({ id }) => votesEverywhere(raft, id)).length;
@@ -112,8 +115,9 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
 }
 
 /**
- * Writes INFO replication of a member, because Sentinel clients check the role. The offsets are log indexes of region 0. A leader that has a
- * replication stream shows the offsets of that instead, so that they can be compared with those of its replicas.
+ * Writes INFO replication of a member, because Sentinel clients check the role. The offsets are log indexes of region
+ * 0. A leader that has a replication stream shows the offsets of that instead, so that they can be compared with those
+ * of its replicas.
  */
 export function memberReplication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream } = source;

@@ -1,4 +1,7 @@
-/** Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its log entries. docs/internals/formats.md has the table. */
+/**
+ * Raft's messages as bytes: kind, region, the fields of the kind as doubles, and for `append` its log entries.
+ * docs/internals/formats.md has the table.
+ */
 import { type AppendAnswer, ENTRY_KINDS, type LogEntry, type Message, SPACES } from './core/raft-types.ts';
 
 /** Thrown when bytes are not a valid message. It ends the link, not the server. */

@@ -1,8 +1,9 @@
 /**
- * The election timeout of one node, which may change while it runs and between its starts. The timeout is also a promise: a follower refuses
- * votes for that long, and leases rest on it.
+ * The election timeout of one node, which may change while it runs and between its starts. The timeout is also a
+ * promise: a follower refuses votes for that long, and leases rest on it.
  *
- * Invariant: the stored promise is at least as long as every promise that may still hold. So a node that starts can keep them all.
+ * Invariant: the stored promise is at least as long as every promise that may still hold. So a node that starts can
+ * keep them all.
  */
 import type { Timing } from './core/raft-types.ts';
 
@@ -12,7 +13,9 @@ export interface TimingDeps {
   /** The value that `store` has got last, or `defaultPromiseMs`. */
   readonly storedPromiseMs: number;
   heartbeatOf(electionMs: number): number;
-  /** Returns true if the value is on stable storage. After a failure the storage may have the old value or the new one. */
+  /**
+   * Returns true if the value is on stable storage. After a failure the storage may have the old value or the new one.
+   */
   store(promiseMs: number): boolean;
 }
 

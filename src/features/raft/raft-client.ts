@@ -22,7 +22,10 @@ export class RaftClient extends ClientState {
   afterToken = '';
   /** True once another node has run a data command of this connection. */
   hasUsedOtherNode = false;
-  /** The last write that ran on this node is committed when this shard is durable up to this position. The shard is -1 before the first. */
+  /**
+   * The last write that ran on this node is committed when this shard is durable up to this position. The shard is -1
+   * before the first.
+   */
   lastWriteShard = -1;
   lastWritePosition = 0;
   /** The client's commands at other members, or null if it has none. */
@@ -30,7 +33,10 @@ export class RaftClient extends ClientState {
   /** A LINK_STATE number, and the challenge of the link. */
   linkState: number = LINK_STATE.none;
   linkNonce = '';
-  /** The rights that a link's client has at its own node, or null if they are not limited. They are the session's `scriptUser`. */
+  /**
+   * The rights that a link's client has at its own node, or null if they are not limited. They are the session's
+   * `scriptUser`.
+   */
   linkRights: { readonly text: string; readonly user: User } | null = null;
 
   override get isProxied(): boolean {

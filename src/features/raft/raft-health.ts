@@ -1,6 +1,7 @@
 /**
- * The reasons why a member of a Raft group is not ready. A ready member is a voter of every region, and its data was complete a moment ago.
- * So the group keeps its majority if a rolling restart stops the next member only when the last one is ready.
+ * The reasons why a member of a Raft group is not ready. A ready member is a voter of every region, and its data was
+ * complete a moment ago. So the group keeps its majority if a rolling restart stops the next member only when the last
+ * one is ready.
  */
 import type { HealthCheck } from '../../engine/stats/health.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
@@ -16,7 +17,10 @@ const MAX_AGE_ELECTIONS = 2;
 /** How a node stands in a region. */
 export type Standing = 'no-group' | 'removed' | 'no-leader' | 'learner' | 'behind' | 'current';
 
-/** Returns the standing of the node `id`. `uptimeMs` is the present time, and data that is older than `maxAgeMs` is behind. */
+/**
+ * Returns the standing of the node `id`. `uptimeMs` is the present time, and data that is older than `maxAgeMs` is
+ * behind.
+ */
 export function standingIn(region: RegionWords, id: NodeId, uptimeMs: number, maxAgeMs: number): Standing {
   const members = region.description.read()?.members;
   // A region that a split has just made has no members until its leader has sent the log.

@@ -2,11 +2,13 @@
  * What all threads know of the regions. It exists only with Raft on.
  *
  *   layout         Int32: the number of regions, then the region of each shard
- *   words          for each region: the status as Float64; then its MODE, and its TICKET counters, each on a cache line of its own; the followers' ids
+ *   words          for each region: the status as Float64; then its MODE, and its TICKET counters, each on a cache line
+ *                  of its own; the followers' ids
  *   descriptions   JSON for each region
  *
- * Invariant 1: a mode changes under all latches, together with the generation of the state word (rule "decide under the latch").
- *              Only a log entry that fails sets the mode `loading` under fewer latches, namely those of the shards that it has changed.
+ * Invariant 1: a mode changes under all latches, together with the generation of the state word
+ *              (rule "decide under the latch"). Only a log entry that fails sets the mode `loading` under fewer
+ *              latches, namely those of the shards that it has changed.
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
  */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -29,7 +31,10 @@ export const MODE = {
   leading: 4,
 } as const;
 
-/** How a connection reads (CLIENT CONSISTENCY). Up to `lease`, a lower number waits for more. `standard`: the setting raft-reads decides. */
+/**
+ * How a connection reads (CLIENT CONSISTENCY). Up to `lease`, a lower number waits for more. `standard`: the setting
+ * raft-reads decides.
+ */
 export const READ_MODE = { standard: 0, log: 1, index: 2, lease: 3, stale: 4, after: 5 } as const;
 
 /** What a read can wait for: a committed log entry, or the answer of a majority. */
@@ -111,7 +116,10 @@ export function createRaftMemory(shards: number): RaftMemory {
   return memory;
 }
 
-/** Creates the memory for the shards of `shared`, and makes all commands pass the region gate, because this node leads nothing yet. */
+/**
+ * Creates the memory for the shards of `shared`, and makes all commands pass the region gate, because this node leads
+ * nothing yet.
+ */
 export function closedRaftMemory(shared: SharedMemory): RaftMemory {
   new Int32Array(shared.process)[PROCESS.state] |= STATE.asksPlacement;
   return createRaftMemory(shared.shards.length);
@@ -143,7 +151,9 @@ export class RegionWords {
     this.status[MODE_WORD] = mode;
   }
 
-  /** True if the region has discarded its data because it cannot apply a log entry, and has not loaded a snapshot yet. */
+  /**
+   * True if the region has discarded its data because it cannot apply a log entry, and has not loaded a snapshot yet.
+   */
   get isRepairing(): boolean {
     return this.status[REPAIRING_WORD] !== 0;
   }
@@ -182,14 +192,20 @@ export class RegionWords {
     return this.status[CONFIRMED + kind];
   }
 
-  /** Returns the number of followers that have stored the log entry at `index`, and asks to be woken on news. Only a leader knows this. */
+  /**
+   * Returns the number of followers that have stored the log entry at `index`, and asks to be woken on news. Only a
+   * leader knows this.
+   */
   followersWith(index: number): number {
     const { status } = this;
     status[COPIES_ASKED] = 1;
     return status.subarray(FOLLOWERS + 1, FOLLOWERS + 1 + status[FOLLOWERS]).filter((match) => match >= index).length;
   }
 
-  /** Returns how many log entries each follower lacks. Only a leader knows this, and only of followers that have confirmed a log entry to it. */
+  /**
+   * Returns how many log entries each follower lacks. Only a leader knows this, and only of followers that have
+   * confirmed a log entry to it.
+   */
   followerLags(): [id: NodeId, entries: number][] {
     const { status } = this;
     const matches = Array.from(status.subarray(FOLLOWERS + 1, FOLLOWERS + 1 + status[FOLLOWERS]));
@@ -205,7 +221,10 @@ export class RegionWords {
     return true;
   }
 
-  /** Resets the applied index, lease and freshness, so that no read relies on the region's memory until the next `store`. */
+  /**
+   * Resets the applied index, lease and freshness, so that no read relies on the region's memory until the next
+   * `store`.
+   */
   forgetData(): void {
     this.status[STATUS.applied] = 0;
     this.status[STATUS.leaseUntilMs] = this.status[STATUS.freshAtMs] = Number.NEGATIVE_INFINITY;
@@ -257,7 +276,9 @@ export class RaftWords {
     return this.regions[this.regionOfShard[shard]];
   }
 
-  /** Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch. */
+  /**
+   * Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch.
+   */
   leads(shard: number): boolean {
     return this.regionOf(shard).mode === MODE.leading;
   }
@@ -273,7 +294,9 @@ export class RaftWords {
     return this.isIncomplete || this.regionOfShard.some((number) => !this.regions[number].hasCaughtUp);
   }
 
-  /** True if some region has discarded its data because it cannot apply a log entry, and has not loaded a snapshot yet. */
+  /**
+   * True if some region has discarded its data because it cannot apply a log entry, and has not loaded a snapshot yet.
+   */
   get isRepairing(): boolean {
     return this.regions.some((region) => region.isRepairing);
   }

@@ -1,4 +1,7 @@
-/** A Raft group as a topology: leaders are masters with the slots of their regions, and the other members follow the leader of region 0. */
+/**
+ * A Raft group as a topology: leaders are masters with the slots of their regions, and the other members follow the
+ * leader of region 0.
+ */
 import { SLOTS, shardOfSlot } from '../../storage/keyspace/slot.ts';
 import type { SlotRange, Topology, TopologyNode } from '../../storage/shard/topology.ts';
 import type { NodeId } from './core/raft-types.ts';
@@ -17,7 +20,10 @@ function slotsByLeader(raft: RaftWords): Map<NodeId, SlotRange[]> {
   return ranges;
 }
 
-/** Returns the topology. This node comes first, with `ownPort` while it is not a member. `isTls` says that the members' ports are TLS ports. */
+/**
+ * Returns the topology. This node comes first, with `ownPort` while it is not a member. `isTls` says that the members'
+ * ports are TLS ports.
+ */
 export function raftTopology(raft: RaftWords, ownPort: number, isTls: boolean): Topology {
   const members = membersOf(raft);
   const myself = members.find(({ id }) => id === ownId(raft)) ?? {

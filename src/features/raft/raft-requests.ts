@@ -1,4 +1,7 @@
-/** What commands ask the Raft thread, through the acceptor: `control.ask({ kind: 'raft', request })`. The thread gives the reply. */
+/**
+ * What commands ask the Raft thread, through the acceptor: `control.ask({ kind: 'raft', request })`. The thread gives
+ * the reply.
+ */
 
 export type RaftRequest =
   /** CLUSTER RAFT-JOIN: what a new node must know about the group. */

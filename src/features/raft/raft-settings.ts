@@ -16,8 +16,9 @@ export function splitAddress(address: string): { host: string; port: number } | 
 /** These settings must keep their defaults on a member. */
 export const EXCLUDED_BY_RAFT = ['replicaof', 'cluster-ports', 'cross-shard', 'min-replicas-to-write'] as const;
 /**
- * CONFIG SET refuses these on a member: the log replaces the journal, and the first member has fixed the durability rules. The log cannot
- * follow `dir`, so after CONFIG REWRITE the member would start on an empty directory, without its log and its vote.
+ * CONFIG SET refuses these on a member: the log replaces the journal, and the first member has fixed the durability
+ * rules. The log cannot follow `dir`, so after CONFIG REWRITE the member would start on an empty directory, without its
+ * log and its vote.
  */
 export const FIXED_WITH_RAFT: readonly string[] = [
   ...EXCLUDED_BY_RAFT,

@@ -1,4 +1,7 @@
-/** The worker's part of Raft: it decides where commands run and when their replies leave. Worker 0 also applies the committed log entries. */
+/**
+ * The worker's part of Raft: it decides where commands run and when their replies leave. Worker 0 also applies the
+ * committed log entries.
+ */
 
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';

@@ -1,4 +1,7 @@
-/** Which shards a region has. Region 0 begins with all; 1 takes its upper half; 2 and 3 take the upper halves of 0 and 1; and so on. */
+/**
+ * Which shards a region has. Region 0 begins with all; 1 takes its upper half; 2 and 3 take the upper halves of 0 and
+ * 1; and so on.
+ */
 
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { LogEntry } from './core/raft-types.ts';

@@ -35,13 +35,19 @@ export interface ApplyRequest extends RegionRequest {
 export interface RegionOutcome {
   errorText?: string;
   needsRebuild?: boolean;
-  /** The log entry at this position of an ApplyRequest cannot be applied. `offset` and `message` are those of BadEntryError. */
+  /**
+   * The log entry at this position of an ApplyRequest cannot be applied. `offset` and `message` are those of
+   * BadEntryError.
+   */
   failed?: { position: number; offset: number; message: string };
   /** A snapshot has begun at these heads of the region's shards. A second outcome follows. */
   heads?: number[];
 }
 
-/** `flush` ends the running batches. `fail` fails all that waits for the shards. `empty` removes their keys, and goes only to worker 0. */
+/**
+ * `flush` ends the running batches. `fail` fails all that waits for the shards. `empty` removes their keys, and goes
+ * only to worker 0.
+ */
 export type RegionStep = 'flush' | 'fail' | 'empty';
 
 export type RegionToWorker =

@@ -1,4 +1,7 @@
-/** The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does all that follows. */
+/**
+ * The driver of one region: it joins the core to store, peers and data. Events only change the core; a turn then does
+ * all that follows.
+ */
 
 import Denque from 'denque';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
@@ -38,7 +41,10 @@ export interface RegionFamily {
   add(region: Region): void;
 }
 
-/** Drives one Raft group. Events schedule a turn, which stores, sends and applies what is due. Errors in a turn go to `host.fatal`. */
+/**
+ * Drives one Raft group. Events schedule a turn, which stores, sends and applies what is due. Errors in a turn go to
+ * `host.fatal`.
+ */
 export class Region implements DriverContext {
   readonly number: number;
   readonly host: RegionHost;
@@ -94,7 +100,10 @@ export class Region implements DriverContext {
     return this.driver.serves && this.tasks.isIdle && this.isSettled;
   }
 
-  /** False until a new region has committed: most nodes may have its data only in its parent's files, so no snapshot may replace them. */
+  /**
+   * False until a new region has committed: most nodes may have its data only in its parent's files, so no snapshot may
+   * replace them.
+   */
   get isSettled(): boolean {
     if (this.driver.applied <= this.birthIndex) return false;
     const children = this.family.all.filter(({ number }) => number > 0 && parentOfRegion(number) === this.number);
@@ -165,7 +174,10 @@ export class Region implements DriverContext {
     this.tasks.add(id, address, done);
   }
 
-  /** Changes what the members carry besides the nodes. `change` gets the committed members, and must keep their nodes. This node must lead. */
+  /**
+   * Changes what the members carry besides the nodes. `change` gets the committed members, and must keep their nodes.
+   * This node must lead.
+   */
   amendMembers(change: (members: Members) => Members, done: Done): void {
     this.tasks.amend(change, done);
   }
@@ -249,7 +261,8 @@ export class Region implements DriverContext {
   };
 
   /**
-   * Does all that is due. A leader sends before it syncs, so all disks work at once. A follower syncs first, so a fast disk needs only one answer.
+   * Does all that is due. A leader sends before it syncs, so all disks work at once. A follower syncs first, so a fast
+   * disk needs only one answer.
    */
   private turn(nowMs: number): void {
     const { core, driver } = this;
@@ -278,7 +291,10 @@ export class Region implements DriverContext {
     this.reads.askForEntry(leadership, nextIndex);
   }
 
-  /** Sends the outbox. The workers see the end of a lease, and the disk has the vote, before another node can act on them. */
+  /**
+   * Sends the outbox. The workers see the end of a lease, and the disk has the vote, before another node can act on
+   * them.
+   */
   private transmit(nowMs: number): void {
     const { outbox } = this.core;
     this.core.flush(nowMs);
@@ -327,7 +343,10 @@ export class Region implements DriverContext {
     return nowMs - this.status.freshAtMs < electionMs + 3 * heartbeatMs;
   }
 
-  /** Advances the pending take-overs. It asks the leader only with fresh data, because clients wait while a new leader catches up. */
+  /**
+   * Advances the pending take-overs. It asks the leader only with fresh data, because clients wait while a new leader
+   * catches up.
+   */
   private pursueTakeOver(nowMs: number): void {
     if (this.status.serves) for (let left = this.takeOvers.length; left > 0; left--) this.takeOvers.shift()!.done(null);
     else if (nowMs > this.takeOvers.peekFront()!.untilMs)

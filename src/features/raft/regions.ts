@@ -8,7 +8,10 @@ import type { RegionHost } from './region-ports.ts';
 /** A split or a hand-over pauses writes, so one that fails is repeated only after this many election timeouts. */
 const RETRY_ELECTIONS = 4;
 
-/** Opens and ticks the regions of a node. It starts splits, copies the members of region 0 to the others, and distributes the leaders. */
+/**
+ * Opens and ticks the regions of a node. It starts splits, copies the members of region 0 to the others, and
+ * distributes the leaders.
+ */
 export class Regions implements RegionFamily {
   /** The regions in the order of their numbers. On a node that lags, some may be missing. */
   all: readonly Region[] = [];
@@ -84,7 +87,9 @@ export class Regions implements RegionFamily {
     }
   }
 
-  /** Returns true if the leader seems to want fewer regions than this node does. Then this node takes over, and splits. */
+  /**
+   * Returns true if the leader seems to want fewer regions than this node does. Then this node takes over, and splits.
+   */
   private isSplitOverdue(region: Region, nowMs: number): boolean {
     if (!region.wantsSplit) return false;
     const sinceMs = (this.wantedSinceMs[region.nextChild] ??= nowMs);

@@ -1,6 +1,12 @@
-/** With Raft, a node passes commands on to the leader over a link (src/features/raft/proxy). These are the parts that RaftClient knows. */
+/**
+ * With Raft, a node passes commands on to the leader over a link (src/features/raft/proxy). These are the parts that
+ * RaftClient knows.
+ */
 
-/** RaftClient.linkState. `open`: the session stands for a client of another member. `refused`: it runs no command any more. */
+/**
+ * RaftClient.linkState. `open`: the session stands for a client of another member. `refused`: it runs no command any
+ * more.
+ */
 export const LINK_STATE = { none: 0, open: 1, refused: 2 } as const;
 
 /** The state of relaying at the client's own node. */
@@ -20,7 +26,10 @@ export interface Relayed {
   end(): void;
 }
 
-/** Returns the last error on a link whose reply has exceeded the output limit. Sending the command again would have the same result. */
+/**
+ * Returns the last error on a link whose reply has exceeded the output limit. Sending the command again would have the
+ * same result.
+ */
 export function outputLimitError(nonce: string): string {
   return `OUTPUTLIMIT ${nonce}`;
 }

@@ -1,19 +1,25 @@
-/** Decides which members a new node replaces. A wrong choice costs a member, but no write: each removal goes through the log. */
+/**
+ * Decides which members a new node replaces. A wrong choice costs a member, but no write: each removal goes through the
+ * log.
+ */
 import type { Member, NodeAddress, NodeId } from './core/raft-types.ts';
 
 export const endpointOf = ({ host, port }: Pick<NodeAddress, 'host' | 'port'>): string => `${host}:${port}`;
 
-/** Returns true if the member that had `address` could come back at another entry. A name stays with its member, but IP addresses may pass between them. */
+/**
+ * Returns true if the member that had `address` could come back at another entry. A name stays with its member, but IP
+ * addresses may pass between them.
+ */
 function mayReturnElsewhere({ host }: NodeAddress, peers: readonly string[], taken: readonly string[]): boolean {
   const isName = !/^[\d.]+$|:/.test(host);
   return !isName && peers.some((peer) => peer.slice(0, peer.lastIndexOf(':')) !== host && !taken.includes(peer));
 }
 
 /**
- * Returns the former selves of a new node at `address`, or the reason why that cannot be said yet. They are the members that had its address.
- * If none had, and the group is as large as the list `peers`, it is the absent member for which the list has no place.
- * An address outside the list proves nothing about a voter: an orchestrator may have passed it on from a member that is only down for a while.
- * `applicants` has the entries at which other new nodes wait.
+ * Returns the former selves of a new node at `address`, or the reason why that cannot be said yet. They are the members
+ * that had its address. If none had, and the group is as large as the list `peers`, it is the absent member for which
+ * the list has no place. An address outside the list proves nothing about a voter: an orchestrator may have passed it
+ * on from a member that is only down for a while. `applicants` has the entries at which other new nodes wait.
  */
 export function formerSelves(
   others: readonly Member[],

@@ -1,4 +1,6 @@
-/** The fields of INFO replication that describe the stream and its replicas, for each feature that writes that section. */
+/**
+ * The fields of INFO replication that describe the stream and its replicas, for each feature that writes that section.
+ */
 
 import type { InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';

@@ -16,7 +16,10 @@ declare module '../../engine/api/session/client-state.ts' {
 export interface ReplicaFeedLink {
   /** Sends more, after everything that was written before has left. */
   continue(): void;
-  /** Handles REPLCONF ACK. `synced` is the offset on the replica's disk, or -1 if it did not tell. `hasStopped` says it cannot apply what follows. */
+  /**
+   * Handles REPLCONF ACK. `synced` is the offset on the replica's disk, or -1 if it did not tell. `hasStopped` says it
+   * cannot apply what follows.
+   */
   acknowledge(offset: number, synced: number, hasStopped: boolean): void;
   /** Runs when the connection has closed. */
   end(): void;

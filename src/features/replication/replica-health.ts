@@ -1,4 +1,7 @@
-/** The reasons why a replica is not ready. One that has lost its master stays ready while it serves its old data, so that reads survive a failover. */
+/**
+ * The reasons why a replica is not ready. One that has lost its master stays ready while it serves its old data, so
+ * that reads survive a failover.
+ */
 import type { HealthCheck } from '../../engine/stats/health.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import { LINK } from '../../storage/backlog/replication-memory.ts';
@@ -7,7 +10,9 @@ function isUnlinked({ replication }: InfoSource): boolean {
   return replication.follows && replication.link.state !== LINK.connected;
 }
 
-/** Returns true if the link has not been up since the server became a replica, or if a full sync has dropped the data. */
+/**
+ * Returns true if the link has not been up since the server became a replica, or if a full sync has dropped the data.
+ */
 function lacksData(source: InfoSource): boolean {
   const { link } = source.replication;
   return isUnlinked(source) && (link.stats().downMs === 0 || link.isDataDropped);

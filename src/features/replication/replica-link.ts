@@ -19,7 +19,9 @@ const FROM_MASTER = "ERR A master can't SYNC on the link to its replica";
 const WITH_REGIONS = "ERR Can't SYNC with a Raft group that has several regions. Make backups with BGSAVE";
 const FILTERED = 'ERR A filtered snapshot requires REPLCONF RDB-ONLY 1';
 
-/** Runs PSYNC id offset [FAILOVER]: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot. */
+/**
+ * Runs PSYNC id offset [FAILOVER]: continues after byte `offset` - 1 of the history `id`, or begins with a snapshot.
+ */
 export function psync(session: Session, args: Args, reply: ReplyWriter): void {
   const offset = longArgument(args, 2, reply);
   if (Number.isNaN(offset))

@@ -1,4 +1,7 @@
-/** The feature replication: masters, replicas and the change feed. It is always on, because REPLICAOF can come at any time. */
+/**
+ * The feature replication: masters, replicas and the change feed. It is always on, because REPLICAOF can come at any
+ * time.
+ */
 
 import type { Feature } from '../../server/main/feature.ts';
 import { FEED_COMMANDS } from './feed/feed-commands.ts';

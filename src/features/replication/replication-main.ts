@@ -76,7 +76,10 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
   };
 }
 
-/** Lets a member of a group have a history only while it leads (rule "only commits leave a group"). It runs under all latches. */
+/**
+ * Lets a member of a group have a history only while it leads (rule "only commits leave a group"). It runs under all
+ * latches.
+ */
 function changeLead({ settings, access, stream }: Acceptor, fullSyncs: FullSyncs, leads: boolean): void {
   if (leads) {
     stream.endStandby();

@@ -1,4 +1,7 @@
-/** Replication on a worker: the feeds of its replicas, its readers of the change feed, and on worker 0 the link to the master. */
+/**
+ * Replication on a worker: the feeds of its replicas, its readers of the change feed, and on worker 0 the link to the
+ * master.
+ */
 
 import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
 import { realDirectory, systemFiles } from '../../env/files.ts';

@@ -11,7 +11,10 @@ const MAX_PORT = 65535;
 /** The names that ROLE shows, indexed by LINK. */
 const LINK_STATES = ['connect', 'connecting', 'sync', 'connected', 'connect', 'handshake'];
 
-/** Runs REPLICAOF. It stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role changes soon after. */
+/**
+ * Runs REPLICAOF. It stores the setting at once, because CONFIG REWRITE may follow in the same transaction. The role
+ * changes soon after.
+ */
 export function replicaof(session: Session, args: Args, reply: ReplyWriter): void {
   const { settings, control } = session.server;
   if (session.server.replication.failover !== FAILOVER.none)

@@ -27,8 +27,8 @@ export interface FullSyncRequest {
 export interface SyncFailure {
   errorText: string;
   /**
-   * `cut` means that the transfer was broken off, and `large` that only a file can bring this snapshot. `unsupported` means that the snapshot is
-   * sound, but has data that this server does not know or has no capacity for.
+   * `cut` means that the transfer was broken off, and `large` that only a file can bring this snapshot. `unsupported`
+   * means that the snapshot is sound, but has data that this server does not know or has no capacity for.
    */
   cause: 'cut' | 'large' | 'unsupported' | 'other';
 }
@@ -94,7 +94,9 @@ export type SyncStep =
   | { kind: 'failed'; errorText: string };
 
 export interface FailoverRequest {
-  /** Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof. */
+  /**
+   * Replicas that may become the master: the ids of their connections, and their addresses as in the setting replicaof.
+   */
   readonly candidates: readonly { client: number; address: string }[];
   /** The max time to wait for a replica, or 0 to wait forever. */
   readonly timeoutMs: number;

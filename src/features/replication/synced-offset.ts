@@ -1,6 +1,6 @@
 /**
- * How much of the replication stream is on stable storage. A master sends that much (master/durable-head.ts), and a replica acknowledges it
- * for WAITAOF. It waits for one offset at a time, so it also advances while writes go on.
+ * How much of the replication stream is on stable storage. A master sends that much (master/durable-head.ts), and a
+ * replica acknowledges it for WAITAOF. It waits for one offset at a time, so it also advances while writes go on.
  */
 import { endPositions } from '../../engine/api/records/journal-positions.ts';
 import type { Journal } from '../../storage/journal/journal.ts';

@@ -9,7 +9,10 @@ import { SearchError } from './search-error.ts';
 /** Indexes have the keys of this database, whichever the client has selected. */
 const INDEXED_DB = 0;
 
-/** Throws SearchError unless the client may read, or write, all keys that the index can have. `args` is the running command. */
+/**
+ * Throws SearchError unless the client may read, or write, all keys that the index can have. `args` is the running
+ * command.
+ */
 export function checkRights(
   { user, server }: Session,
   args: Args,

@@ -1,6 +1,7 @@
 /**
- * How a command that reads an index runs. It is a generator that writes a private reply, in steps (CommandSpec.steps). The handler then copies
- * that reply under all latches, so it leaves when that of DBSIZE would: after the journals, and with Raft after the proof of a read.
+ * How a command that reads an index runs. It is a generator that writes a private reply, in steps (CommandSpec.steps).
+ * The handler then copies that reply under all latches, so it leaves when that of DBSIZE would: after the journals, and
+ * with Raft after the proof of a read.
  */
 
 import type { Budget } from '../../engine/api/budget.ts';
@@ -43,7 +44,10 @@ export class SearchCall {
   /** KeyIndex.resets of each shard, from the moment when the call first used it. */
   readonly resets: number[] = [];
   readonly uptimeMs: () => number;
-  /** The time that counts for TIMEOUT: that of the call's own work, without waits for latches and for the build of the index. */
+  /**
+   * The time that counts for TIMEOUT: that of the call's own work, without waits for latches and for the build of the
+   * index.
+   */
   spentMs = 0;
 
   constructor(ctx: CommandContext, words: Words, index: IndexDefinition, id: number, uptimeMs: () => number) {
@@ -55,7 +59,10 @@ export class SearchCall {
     this.uptimeMs = uptimeMs;
   }
 
-  /** Runs work within one step whose time counts. Throws SearchError, also in the midst of it, after the timeout, which is 0 for none. */
+  /**
+   * Runs work within one step whose time counts. Throws SearchError, also in the midst of it, after the timeout, which
+   * is 0 for none.
+   */
   timed<Result>(timeoutMs: number, work: () => Result): Result {
     const beganMs = this.uptimeMs();
     const check = (spentMs: number): void => {
@@ -71,7 +78,10 @@ export class SearchCall {
     }
   }
 
-  /** False if a flush, a swap or a load has replaced keys that the call has read. With Raft they may never have been committed. */
+  /**
+   * False if a flush, a swap or a load has replaced keys that the call has read. With Raft they may never have been
+   * committed.
+   */
   get isCurrent(): boolean {
     return this.resets.every((resets, shard) => this.ctx.spaces[shard].index!.resets === resets);
   }
@@ -86,7 +96,10 @@ export function checkAllShards(ctx: CommandContext): void {
     throw new SearchError('ERR search needs one node that serves all regions');
 }
 
-/** Returns the parts of a spec that run a query command. `unknown` returns its error for the name of an index that does not exist. */
+/**
+ * Returns the parts of a spec that run a query command. `unknown` returns its error for the name of an index that does
+ * not exist.
+ */
 export function queryHandlers(
   query: QueryCommand,
   unknown: (name: string) => string,

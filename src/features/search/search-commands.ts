@@ -95,7 +95,9 @@ function query(
   });
 }
 
-/** Scripts cannot use cursors, because a script that is undone and starts again would lose the rows that it had read. */
+/**
+ * Scripts cannot use cursors, because a script that is undone and starts again would lose the rows that it had read.
+ */
 function cursorCommand(
   name: string,
   arity: number,

@@ -1,4 +1,7 @@
-/** The arguments and results of the search commands, for COMMAND DOCS, the help of clients, and the methods of `server.db`. */
+/**
+ * The arguments and results of the search commands, for COMMAND DOCS, the help of clients, and the methods of
+ * `server.db`.
+ */
 import type { CommandDocArgument, ResultType } from '../../engine/api/spec/spec.ts';
 import {
   block,

@@ -45,7 +45,10 @@ class Upkeep {
   private nextReportMs = 0;
   /** The shard with which the next slice begins. */
   private first = 0;
-  /** The uptime since which this node decides about definitions, or null while it does not. Queries before that went to another node. */
+  /**
+   * The uptime since which this node decides about definitions, or null while it does not. Queries before that went to
+   * another node.
+   */
   private decidesSinceMs: number | null = null;
 
   constructor(worker: WorkerThread) {
@@ -154,7 +157,9 @@ class Upkeep {
     }
   }
 
-  /** Runs FT.DROPINDEX, if the latches are free and the state still has these bits. Otherwise a later call tries again. */
+  /**
+   * Runs FT.DROPINDEX, if the latches are free and the state still has these bits. Otherwise a later call tries again.
+   */
   private drop(name: string, bits: number): void {
     const { dispatcher, durability } = this.worker;
     const reply = tryInternalCommand(this.worker, Args.of('FT.DROPINDEX', name), 0, bits);

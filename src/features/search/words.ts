@@ -103,7 +103,10 @@ function notConverted(what: string): SearchError {
   return new SearchError(`Bad arguments for ${what}: Could not convert argument to expected type`);
 }
 
-/** Returns the number that a text stands for, in decimal notation or as `inf` with an optional sign. Returns NaN for any other text. */
+/**
+ * Returns the number that a text stands for, in decimal notation or as `inf` with an optional sign. Returns NaN for any
+ * other text.
+ */
 export function numberOf(text: string): number {
   if (text.length > 400) return Number.NaN;
   if (/^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d+)?$/i.test(text)) return Number(text);

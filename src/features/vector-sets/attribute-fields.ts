@@ -1,6 +1,7 @@
 /**
- * Reads the fields that a filter needs from the attributes of an element. All texts have one character per byte. As in Redis, attributes need
- * not be valid JSON: the fields before a mistake count, and so does the first of two with the same name.
+ * Reads the fields that a filter needs from the attributes of an element. All texts have one character per byte. As in
+ * Redis, attributes need not be valid JSON: the fields before a mistake count, and so does the first of two with the
+ * same name.
  */
 import { VectorSetError } from './set-access.ts';
 
@@ -44,8 +45,8 @@ export function unescaped(text: string): string {
 }
 
 /**
- * Returns the values of the top-level fields in the order of their numbers in `names`, or null if one is missing or has an object in it.
- * Throws a VectorSetError if these values and the names before them have too many escapes.
+ * Returns the values of the top-level fields in the order of their numbers in `names`, or null if one is missing or has
+ * an object in it. Throws a VectorSetError if these values and the names before them have too many escapes.
  */
 export function readFields(text: string, names: ReadonlyMap<string, number>): Value[] | null {
   const values: Value[] = [];

@@ -1,4 +1,6 @@
-/** VADD, VREM and VSETATTR. Their results depend on nothing but the set and the arguments, so each is its own record. */
+/**
+ * VADD, VREM and VSETATTR. Their results depend on nothing but the set and the arguments, so each is its own record.
+ */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';

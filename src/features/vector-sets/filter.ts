@@ -1,4 +1,7 @@
-/** The expressions of VSIM … FILTER. They are compiled to postfix order, so that no depth of parentheses needs recursion. */
+/**
+ * The expressions of VSIM … FILTER. They are compiled to postfix order, so that no depth of parentheses needs
+ * recursion.
+ */
 
 import type { Budget } from '../../engine/api/budget.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
@@ -6,7 +9,10 @@ import { closingQuote, readFields, unescaped, type Value } from './attribute-fie
 import { VectorSetError } from './set-access.ts';
 
 export const MAX_FILTER_BYTES = 256 * 1024;
-/** The work of a filter is estimated in nanoseconds, and with this many for each unit of a budget it can take a tenth of a second. */
+/**
+ * The work of a filter is estimated in nanoseconds, and with this many for each unit of a budget it can take a tenth of
+ * a second.
+ */
 const NANOS_PER_UNIT = 4;
 const WORK_PER_VALUE = 10;
 const WORK_PER_TEXT = 100;
@@ -198,7 +204,10 @@ export class Filter {
     ({ program: this.program, fields: this.fields } = new Compiler(text));
   }
 
-  /** Returns false also if the attributes lack a field of the expression, wherever it stands. Throws a CommandError after too much work. */
+  /**
+   * Returns false also if the attributes lack a field of the expression, wherever it stands. Throws a CommandError
+   * after too much work.
+   */
   matches(attributes: string): boolean {
     const values = readFields(attributes, this.fields);
     this.work = attributes.length * 4;

@@ -1,6 +1,7 @@
 /**
- * Runs a search in steps, between which the latch is free (CommandSpec.steps). The key may be deleted or get another set meanwhile, so each step
- * looks it up again, and the handler uses the result only if it is about the set that the key has then.
+ * Runs a search in steps, between which the latch is free (CommandSpec.steps). The key may be deleted or get another
+ * set meanwhile, so each step looks it up again, and the handler uses the result only if it is about the set that the
+ * key has then.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
@@ -10,10 +11,15 @@ import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
 import { ROOT, TYPE_VECTOR_SET } from './vector-sets.ts';
 
 const STEP_MICROS = 400;
-/** A search begins again when its key has another set. After this many beginnings the handler runs it in one piece, so that it ends. */
+/**
+ * A search begins again when its key has another set. After this many beginnings the handler runs it in one piece, so
+ * that it ends.
+ */
 const MAX_BEGINNINGS = 4;
 
-/** Reads the arguments of the running command. Returns null if there is nothing to search for. Throws a CommandError. */
+/**
+ * Reads the arguments of the running command. Returns null if there is nothing to search for. Throws a CommandError.
+ */
 export type RequestReader = (ctx: CommandContext, set: OpenSet) => SearchRequest | null;
 
 interface Outcome {
@@ -27,7 +33,10 @@ interface Outcome {
 const identityOf = ({ sets, root }: OpenSet): number => sets.identity(root);
 const changesOf = ({ sets, root }: OpenSet): number => sets.word(root, ROOT.changes);
 
-/** Returns the set of the command's key, or null. A step of a read records nothing, so it leaves an expired key to the handler. */
+/**
+ * Returns the set of the command's key, or null. A step of a read records nothing, so it leaves an expired key to the
+ * handler.
+ */
 function peekSet(ctx: CommandContext): OpenSet | null {
   const { args } = ctx;
   const ks = (ctx.ks = ctx.spaces[ctx.shardOfArg[1]]);
@@ -35,7 +44,9 @@ function peekSet(ctx: CommandContext): OpenSet | null {
   return entry === 0 || ctx.isExpired(ks, entry) || ks.typeOf(entry) !== TYPE_VECTOR_SET ? null : openSet(ctx, entry);
 }
 
-/** Searches `first`, whose latch is held. `lookUp` returns the set in later steps. Returns null if that is another one. */
+/**
+ * Searches `first`, whose latch is held. `lookUp` returns the set in later steps. Returns null if that is another one.
+ */
 function* searchSet(
   ctx: CommandContext,
   first: OpenSet,
@@ -86,8 +97,9 @@ function usableOutcome(ctx: CommandContext, set: OpenSet): Outcome | null {
 }
 
 /**
- * Returns the complete search of the running command, or null if there is no set or nothing to search for. Without a result of the steps, as in
- * transactions, scripts and snapshots of connections, it searches now. Throws a CommandError.
+ * Returns the complete search of the running command, or null if there is no set or nothing to search for. Without a
+ * result of the steps, as in transactions, scripts and snapshots of connections, it searches now. Throws a
+ * CommandError.
  */
 export function finishedSearch(ctx: CommandContext, readRequest: RequestReader): SimilaritySearch | null {
   const set = openSet(ctx, ctx.findRead(1));

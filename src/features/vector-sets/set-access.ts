@@ -1,4 +1,7 @@
-/** What all commands of vector sets do: find the set, read a vector or a number from their arguments, and reply with errors. */
+/**
+ * What all commands of vector sets do: find the set, read a vector or a number from their arguments, and reply with
+ * errors.
+ */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -68,7 +71,10 @@ export function integerIn(args: Args, arg: number, min: number, max: number, err
   return value;
 }
 
-/** Reads `FP32 blob` or `VALUES count number …` from argument `arg` on. Returns the vector and the index of the next argument. */
+/**
+ * Reads `FP32 blob` or `VALUES count number …` from argument `arg` on. Returns the vector and the index of the next
+ * argument.
+ */
 export function vectorArgument(ctx: CommandContext, arg: number): { vector: Float64Array; next: number } {
   const { args } = ctx;
   if (arg + 1 >= args.count) throw new VectorSetError(INVALID_VECTOR);

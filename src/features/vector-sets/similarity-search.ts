@@ -1,4 +1,7 @@
-/** One search for the elements nearest to a vector. It runs in steps, and keeps copies of its hits, so the set may change in between. */
+/**
+ * One search for the elements nearest to a vector. It runs in steps, and keeps copies of its hits, so the set may
+ * change in between.
+ */
 
 import type { Budget } from '../../engine/api/budget.ts';
 import { product } from '../vectors/distances.ts';
@@ -18,7 +21,10 @@ const NANOS = { filter: 500, hit: 1000 } as const;
 const MICROS_PER_SORTED_HIT = 4;
 
 export interface SearchRequest {
-  /** A stored vector (stored-vector.ts): as in Redis, the query is quantized like the elements. Only the constructor reads it. */
+  /**
+   * A stored vector (stored-vector.ts): as in Redis, the query is quantized like the elements. Only the constructor
+   * reads it.
+   */
   readonly stored: Buffer;
   readonly count: number;
   /** The greatest distance, which is twice what a score lacks to 1. */
@@ -66,7 +72,10 @@ export class SimilaritySearch implements ScanVisitor {
     this.best = new Nearest(request.count, (a, b) => (a.name < b.name ? -1 : 1), request.maxDistance);
   }
 
-  /** Scans for about `micros` microseconds. Returns true after the last row. Throws a CommandError if the hits or the filter pass a limit. */
+  /**
+   * Scans for about `micros` microseconds. Returns true after the last row. Throws a CommandError if the hits or the
+   * filter pass a limit.
+   */
   scanStep(set: OpenSet, micros: number): boolean {
     this.set = set;
     this.row = this.scan.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), this.row, micros, this);

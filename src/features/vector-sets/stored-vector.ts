@@ -1,5 +1,6 @@
 /**
- * The form in which a set keeps a vector. It is normalized and then quantized as in Redis, so that VEMB and the scores are those of Redis.
+ * The form in which a set keeps a vector. It is normalized and then quantized as in Redis, so that VEMB and the scores
+ * are those of Redis.
  *
  *   | length of the original f64 | range f32 | numbers |
  *
@@ -59,7 +60,9 @@ export function encode(shape: Shape, vector: Float64Array): Buffer {
   return stored;
 }
 
-/** Fills `unit` with the normalized vector that the stored form at buf[at] stands for. Returns false if that is damaged. */
+/**
+ * Fills `unit` with the normalized vector that the stored form at buf[at] stands for. Returns false if that is damaged.
+ */
 export function decode({ quantization }: Shape, buf: Buffer, at: number, unit: Float64Array): boolean {
   const start = at + NUMBERS_AT;
   if (quantization === 'f32') return readVector(buf, start, 'FLOAT32', unit);
@@ -86,8 +89,9 @@ export function embedding(shape: Shape, stored: Buffer): Float64Array {
 }
 
 /**
- * Returns the projection of REDUCE, which is the same as in Redis: number i is the sum of all numbers j, negated where i & j has an odd count of
- * bits, divided by the root of their count. That is the beginning of a Walsh-Hadamard transform, which needs no matrix.
+ * Returns the projection of REDUCE, which is the same as in Redis: number i is the sum of all numbers j, negated where
+ * i & j has an odd count of bits, divided by the root of their count. That is the beginning of a Walsh-Hadamard
+ * transform, which needs no matrix.
  */
 export function project(vector: Float64Array, dimensions: number): Float64Array {
   const sums = new Float64Array(2 ** Math.ceil(Math.log2(vector.length)));

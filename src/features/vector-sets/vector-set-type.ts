@@ -1,6 +1,6 @@
 /**
- * Vector sets as a DataType. Redis's format holds its graph and is not published, so in files and payloads a set is the value of a module with a
- * name of Skein's own. The rounded rows are made again when it is read.
+ * Vector sets as a DataType. Redis's format holds its graph and is not published, so in files and payloads a set is the
+ * value of a module with a name of Skein's own. The rounded rows are made again when it is read.
  *
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |

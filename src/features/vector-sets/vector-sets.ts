@@ -121,7 +121,10 @@ export class VectorSets implements ValueKind, TieBreak {
     return this.tree.entry();
   }
 
-  /** Returns the element behind the last one that `elementAt` or this method has returned, or 0. No other search may come in between. */
+  /**
+   * Returns the element behind the last one that `elementAt` or this method has returned, or 0. No other search may
+   * come in between.
+   */
   nextElement(): number {
     return this.tree.next() ? this.tree.entry() : 0;
   }
@@ -158,7 +161,10 @@ export class VectorSets implements ValueKind, TieBreak {
 
   // ---- changing
 
-  /** Returns the most bytes that adding an element allocates, with `textBytes` of name and attributes. Root 0 includes the creation of the set. */
+  /**
+   * Returns the most bytes that adding an element allocates, with `textBytes` of name and attributes. Root 0 includes
+   * the creation of the set.
+   */
   growthBytes(root: number, shape: Shape, textBytes: number): number {
     const row = root === 0 ? 0 : this.word(root, ROOT.usedRows);
     const element = ELEMENT_HEADER_BYTES + storedBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
@@ -175,7 +181,8 @@ export class VectorSets implements ValueKind, TieBreak {
     this.setWord(root, ROOT.links, shape.links);
     this.setWord(root, ROOT.storedBytes, storedBytes(shape));
     this.setWord(root, ROOT.names, this.tree.create());
-    // The stored vectors are normalized already. Normalizing them again after their quantization would change the scores.
+    // The stored vectors are normalized already. Normalizing them again after their quantization would change the
+    // scores.
     this.setWord(root, ROOT.rows, this.rows.create(shape.dimensions, 'IP'));
     this.setWord(root, ROOT.owners, this.arena.allocate(MIN_OWNERS_BYTES));
     this.setWord(root, ROOT.thread, threadId);
@@ -291,7 +298,10 @@ export class VectorSets implements ValueKind, TieBreak {
     return this.withProbe(root, name, (names, key) => this.tree.seek(names, key, isAfter));
   }
 
-  /** Runs an operation of the tree for a name. The name is dropped afterwards, because it may keep a long buffer of a client alive. */
+  /**
+   * Runs an operation of the tree for a name. The name is dropped afterwards, because it may keep a long buffer of a
+   * client alive.
+   */
   private withProbe<Result>(root: number, name: Buffer, use: (names: number, key: number) => Result): Result {
     let key = 0;
     for (let i = 0; i < KEY_BYTES; i++) key = key * 256 + (i < name.length ? name[i] : 0);

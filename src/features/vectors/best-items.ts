@@ -1,4 +1,7 @@
-/** Keeps the first items of an order among those that it is offered. It is a heap, so no single call takes long, as sorting an array would. */
+/**
+ * Keeps the first items of an order among those that it is offered. It is a heap, so no single call takes long, as
+ * sorting an array would.
+ */
 export class BestItems<Item> {
   /** No item comes before one of its two children. */
   private readonly heap: Item[] = [];

@@ -14,10 +14,16 @@ export const MAX_DIMENSIONS = 65536;
 const MIN_SAFE_SQUARES = 1e-120;
 const MAX_SAFE_SQUARES = 1e120;
 
-/** An aligned copy of the bytes that are read. One copy fetches them from memory faster than a loop over the numbers does. */
+/**
+ * An aligned copy of the bytes that are read. One copy fetches them from memory faster than a loop over the numbers
+ * does.
+ */
 let copied = Buffer.allocUnsafeSlow(0);
 
-/** Fills `vector` with the numbers from buf[start] on, which need not be aligned. Returns false if one of them is NaN or infinite. */
+/**
+ * Fills `vector` with the numbers from buf[start] on, which need not be aligned. Returns false if one of them is NaN or
+ * infinite.
+ */
 export function readVector(buf: Buffer, start: number, type: NumberType, vector: Float64Array): boolean {
   const count = vector.length;
   const bytes = count * NUMBER_BYTES[type];
@@ -85,8 +91,8 @@ function cosineDistance(a: Float64Array, b: Float64Array): number {
 }
 
 /**
- * Returns the distance of two vectors of finite numbers. It is never NaN: a product whose terms overflow in both directions is infinitely
- * far. The COSINE distance of a zero vector is 1.
+ * Returns the distance of two vectors of finite numbers. It is never NaN: a product whose terms overflow in both
+ * directions is infinitely far. The COSINE distance of a zero vector is 1.
  */
 export function distance(metric: Metric, a: Float64Array, b: Float64Array): number {
   if (metric === 'COSINE') return cosineDistance(a, b);

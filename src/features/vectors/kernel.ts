@@ -1,5 +1,6 @@
 /**
- * Multiplies rounded rows with a rounded query. WebAssembly cannot address an arena, so each thread has one small memory, and copies rows into it.
+ * Multiplies rounded rows with a rounded query. WebAssembly cannot address an arena, so each thread has one small
+ * memory, and copies rows into it.
  *
  *   memory   | two queries of int16 | products f64 | rows |
  */
@@ -60,7 +61,8 @@ export class Kernel {
     let buffer: ArrayBuffer;
     try {
       if (api === undefined) throw new Error('this process has no WebAssembly');
-      // A memory reserves gigabytes of address space, which fails under `ulimit -v`. A module fails on a processor without SIMD.
+      // A memory reserves gigabytes of address space, which fails under `ulimit -v`. A module fails on a processor
+      // without SIMD.
       const memory = new api.Memory({ initial: PAGES, maximum: PAGES });
       const module = new api.Module(Buffer.from(KERNEL_BASE64, 'base64'));
       this.run = new api.Instance(module, { kernel: { memory } }).exports.multiply;

@@ -12,7 +12,9 @@ export class Nearest<T extends Hit> {
   private readonly count: number;
   private readonly best: BestItems<T>;
 
-  /** `breakTie` orders hits of equal distance, like the argument of `sort`. Hits beyond `maxDistance` are never kept. */
+  /**
+   * `breakTie` orders hits of equal distance, like the argument of `sort`. Hits beyond `maxDistance` are never kept.
+   */
   constructor(count: number, breakTie: (a: T, b: T) => number, maxDistance = Number.POSITIVE_INFINITY) {
     this.count = count;
     this.best = new BestItems(count, (a, b) => {
@@ -26,7 +28,10 @@ export class Nearest<T extends Hit> {
     return this.best.size;
   }
 
-  /** Offers a hit. Returns the hit that has no place now, which is this one or the farthest so far, or null if all have one. */
+  /**
+   * Offers a hit. Returns the hit that has no place now, which is this one or the farthest so far, or null if all have
+   * one.
+   */
   add(hit: T): T | null {
     const { best } = this;
     if (hit.distance > this.limit || this.count === 0) return hit;
@@ -35,7 +40,10 @@ export class Nearest<T extends Hit> {
     return dropped;
   }
 
-  /** Removes the farthest hit and returns it. With this, many hits can be sorted in steps; no hit may be added afterwards. */
+  /**
+   * Removes the farthest hit and returns it. With this, many hits can be sorted in steps; no hit may be added
+   * afterwards.
+   */
   takeFarthest(): T | undefined {
     return this.best.size === 0 ? undefined : this.best.takeLast();
   }

@@ -1,6 +1,9 @@
 /** Rounds a vector to small integers, and measures what that loses. */
 
-/** A vector with a greater squared length is not rounded, because its scale and error might not fit a float32. Scans then use its true distance. */
+/**
+ * A vector with a greater squared length is not rounded, because its scale and error might not fit a float32. Scans
+ * then use its true distance.
+ */
 export const MAX_ROUNDED_SQUARES = 1e60;
 
 export interface Rounding {
@@ -16,7 +19,10 @@ const MIN_SCALE = 2 ** -126;
 /** Adding and subtracting this number rounds to an integer, faster than Math.floor does. */
 const ROUNDER = 1.5 * 2 ** 52;
 
-/** Writes `stretch` times the vector as integers from -maxCode to maxCode into `codes`. `largest` is the largest magnitude in that product. */
+/**
+ * Writes `stretch` times the vector as integers from -maxCode to maxCode into `codes`. `largest` is the largest
+ * magnitude in that product.
+ */
 export function round(
   vector: Float64Array,
   stretch: number,
@@ -42,7 +48,10 @@ export function roundedUp(length: number): number {
   return length * (1 + 2 ** -22) + MIN_SCALE;
 }
 
-/** Writes `factor` times `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass is a tenth of the time of indexing. */
+/**
+ * Writes `factor` times `point` minus `centre` to `centred`, and measures both. One loop does it all, because each pass
+ * is a tenth of the time of indexing.
+ */
 export function subtract(point: Float64Array, factor: number, centre: Float32Array, centred: Float64Array) {
   let centreProduct = 0;
   let plainSquares = 0;

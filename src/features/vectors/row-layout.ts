@@ -6,10 +6,12 @@
  *   block       | vectors | capacity | rows … |                          up to 16 KiB, or one row; only block 0 begins smaller
  *   row         | kind | scale f32 | error f32 | length f32 | term f64 | an int8 per dimension |
  *
- * A row stands for its vector minus an origin, which its kind names: zero, or the centre. `length` is that of this difference, and `error`
- * is the length of what rounding it has lost. `term` is the part of a distance that does not depend on the query (vector-scan.ts).
+ * A row stands for its vector minus an origin, which its kind names: zero, or the centre. `length` is that of this
+ * difference, and `error` is the length of what rounding it has lost. `term` is the part of a distance that does not
+ * depend on the query (vector-scan.ts).
  *
- * Invariant 1: the centre is the mean of the first CENTRE_SAMPLES vectors. No row uses it before, and it never changes afterwards.
+ * Invariant 1: the centre is the mean of the first CENTRE_SAMPLES vectors. No row uses it before, and it never changes
+ *              afterwards.
  * Invariant 2: `error` and `length` are never too small. A vector that is too long to be rounded has an infinite error.
  */
 import { MAX_SMALL_BYTES } from '../../../native-free-shm/memory/size-classes.ts';

@@ -1,4 +1,7 @@
-/** Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and keeps the true vectors. */
+/**
+ * Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and
+ * keeps the true vectors.
+ */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
@@ -42,7 +45,9 @@ export class VectorRows {
     return BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
   }
 
-  /** Creates an empty table, and returns its root. Throws a RangeError unless there are 1 to MAX_DIMENSIONS dimensions. */
+  /**
+   * Creates an empty table, and returns its root. Throws a RangeError unless there are 1 to MAX_DIMENSIONS dimensions.
+   */
   create(dimensions: number, metric: Metric): number {
     if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS)) throw new RangeError(`vectors: ${dimensions} dimensions`);
     const root = this.arena.allocateZeroed(VectorRows.createBytes(dimensions));
@@ -93,7 +98,10 @@ export class VectorRows {
     return this.word(block, this.offsetOf(root, row) >> 2) !== KIND.empty;
   }
 
-  /** Stores or replaces the vector of a row. It must have the table's dimensions and only finite numbers, and is not changed. */
+  /**
+   * Stores or replaces the vector of a row. It must have the table's dimensions and only finite numbers, and is not
+   * changed.
+   */
   set(root: number, row: number, vector: Float64Array): void {
     const dimensions = this.dimensions(root);
     if (vector.length !== dimensions) throw new RangeError(`vectors: ${vector.length} numbers, not ${dimensions}`);
@@ -131,7 +139,10 @@ export class VectorRows {
     return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes;
   }
 
-  /** Frees up to `budget` blocks of a table that is no longer used. Returns true if there are more. The last call frees the root. */
+  /**
+   * Frees up to `budget` blocks of a table that is no longer used. Returns true if there are more. The last call frees
+   * the root.
+   */
   releaseStep(root: number, budget: number): boolean {
     let blocks = this.blocks(root);
     for (; blocks > 0 && budget > 0; budget--) {

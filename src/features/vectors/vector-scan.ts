@@ -1,7 +1,8 @@
 /**
  * Finds all rows that can be within a distance of a query, from their rounded vectors.
  *
- * With an origin c (zero or the centre), q' = query - c and r = vector - c, each distance is `base + term - factor × q'·r`:
+ * With an origin c (zero or the centre), q' = query - c and r = vector - c, each distance is
+ * `base + term - factor × q'·r`:
  *
  *   L2           base = |q'|²         term = |r|²    factor = 2
  *   IP, COSINE   base = 1 - query·c   term = -c·r    factor = 1
@@ -17,7 +18,10 @@ import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
 import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
 
-/** The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round distances to float32. */
+/**
+ * The share of a distance's terms that is allowed for floating-point errors. It also covers callers that round
+ * distances to float32.
+ */
 const SLACK = 2 ** -21;
 /** Distances below this may have underflowed. */
 const MIN_SLACK = 1e-37;
@@ -28,19 +32,21 @@ const NANOS = { block: 100, row: 15, code: 0.11, codeInJavaScript: 1.5, visit: 5
 export const SCAN_END = -1;
 
 export interface ScanVisitor {
-  /** Rows whose distance is certainly greater are left out. It is read again after each visit, so `visit` may lower it. */
+  /**
+   * Rows whose distance is certainly greater are left out. It is read again after each visit, so `visit` may lower it.
+   */
   readonly limit: number;
   /**
-   * Gets each row that may be within the limit, to compute its true distance. That is at least `lowerBound`, which may be NaN.
-   * It must not change the rows or run another scan.
+   * Gets each row that may be within the limit, to compute its true distance. That is at least `lowerBound`, which may
+   * be NaN. It must not change the rows or run another scan.
    * If it can take much longer than a distance does, it returns an estimate of the additional nanoseconds; otherwise 0.
    */
   visit(row: number, lowerBound: number): number;
 }
 
 /**
- * The least distance of a row is `base + term`, less the parts of the row times these weights: the kernel's product times the scale, the error,
- * the length, and the squared length. They are indexes into the weights of one origin.
+ * The least distance of a row is `base + term`, less the parts of the row times these weights: the kernel's product
+ * times the scale, the error, the length, and the squared length. They are indexes into the weights of one origin.
  */
 const WEIGHT = { base: 0, product: 1, error: 2, length: 3, squaredLength: 4 } as const;
 const WEIGHTS = 5;
@@ -79,8 +85,9 @@ export class VectorScan {
   }
 
   /**
-   * Scans the rows from `row` on in ascending order, for about `micros` microseconds by an estimate that reads no clock; Infinity scans all.
-   * Returns the row with which the next step begins, or SCAN_END. The latch must be held during a step, and the table may change between steps.
+   * Scans the rows from `row` on in ascending order, for about `micros` microseconds by an estimate that reads no
+   * clock; Infinity scans all. Returns the row with which the next step begins, or SCAN_END. The latch must be held
+   * during a step, and the table may change between steps.
    */
   step(rows: VectorRows, root: number, row: number, micros: number, visitor: ScanVisitor): number {
     if (rows.dimensions(root) !== this.query.length || rows.metric(root) !== this.metric)
@@ -107,7 +114,10 @@ export class VectorScan {
     return SCAN_END;
   }
 
-  /** Scans rows [first, end) of one block, which begin at byte `start` of a segment. Returns the next row: `end`, unless visits use up the time. */
+  /**
+   * Scans rows [first, end) of one block, which begin at byte `start` of a segment. Returns the next row: `end`, unless
+   * visits use up the time.
+   */
   private scanRun(
     rows: VectorRows,
     segment: number,
@@ -133,7 +143,10 @@ export class VectorScan {
     return end;
   }
 
-  /** Replaces each product of the kernel with the least distance that its row can have. Returns false if all are beyond the limit. */
+  /**
+   * Replaces each product of the kernel with the least distance that its row can have. Returns false if all are beyond
+   * the limit.
+   */
   private turnProductsIntoBounds(count: number, limit: number): boolean {
     const { rowBytes, weights } = this;
     const { products } = this.kernel;

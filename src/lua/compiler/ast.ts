@@ -1,11 +1,12 @@
 /**
  * What the parser makes of a chunk. Names are resolved: a `local` refers to its Variable, everything else is global.
  *
- * `line` is the line that Lua names in an error of this expression: for a call that of its opening bracket (or of the string or table that
- * stands for it), otherwise that of the last token that was read when Lua generates the instruction.
+ * `line` is the line that Lua names in an error of this expression: for a call that of its opening bracket (or of the
+ * string or table that stands for it), otherwise that of the last token that was read when Lua generates the
+ * instruction.
  *
- * Chains can be as deep as the source is long: a+a+a… in `left`, a.b.c… in `object`, f()()()… in `callee`. Lua accepts 100,000 of them. All
- * else nests at most 200 levels deep.
+ * Chains can be as deep as the source is long: a+a+a… in `left`, a.b.c… in `object`, f()()()… in `callee`. Lua accepts
+ * 100,000 of them. All else nests at most 200 levels deep.
  */
 
 export interface Variable {
@@ -39,7 +40,10 @@ export type Expression =
   | { type: 'logical'; operator: 'and' | 'or'; left: Expression; right: Expression }
   | { type: 'binary'; operator: BinaryOperator; left: Expression; right: Expression; line: number }
   | { type: 'unary'; operator: '-' | '#' | 'not'; operand: Expression; line: number }
-  /** The items are in source order, and a null key stands for the next position. An item's `line` is for the error that its key is nil or NaN. */
+  /**
+   * The items are in source order, and a null key stands for the next position. An item's `line` is for the error that
+   * its key is nil or NaN.
+   */
   | { type: 'table'; items: { key: Expression | null; value: Expression; line: number }[]; line: number }
   /** A call or ... in brackets, which has exactly one value. Other brackets leave no trace. */
   | { type: 'single'; expression: Expression };

@@ -1,6 +1,7 @@
 /**
- * Names of the library whose meaning is known when a chunk is compiled: `string.format`, also through `local format = string.format`. The
- * tables of the library are read-only, so compiled code refers to the function itself.
+ * Names of the library whose meaning is known when a chunk is compiled: `string.format`, also through
+ * `local format = string.format`. The tables of the library are read-only, so compiled code refers to the function
+ * itself.
  */
 
 import type { LuaFunction, LuaValue } from '../runtime/lua-values.ts';
@@ -95,15 +96,17 @@ export class Bindings {
     return value === undefined ? null : { path: parent.path === '' ? name : `${parent.path}.${name}`, value };
   }
 
-  /** Returns the function that a statement calls, or null if it is not known. A variant without results is preferred. */
+  /**
+   * Returns the function that a statement calls, or null if it is not known. A variant without results is preferred.
+   */
   calledByStatement(callee: Expression): LuaFunction | null {
     const known = this.resolve(callee)?.value;
     return typeof known === 'function' ? (this.library.withoutResults?.get(known) ?? known) : null;
   }
 
   /**
-   * Returns the type of the one value that a call returns, or null if that type is unknown. Returns undefined if the call may return any number of
-   * values.
+   * Returns the type of the one value that a call returns, or null if that type is unknown. Returns undefined if the
+   * call may return any number of values.
    */
   resultOf(callee: Expression): StaticType | undefined {
     const own = callee.type === 'local' ? this.constantValue(callee.variable) : null;

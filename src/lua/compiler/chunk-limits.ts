@@ -1,6 +1,7 @@
 /**
- * Limits of one chunk. The compiler counts steps and memory like any other part of a script (src/lua/runtime/limits.ts). But V8 then compiles the
- * generated code in one piece and outside of the heap, where nothing can measure or stop it, so that code has a fixed limit.
+ * Limits of one chunk. The compiler counts steps and memory like any other part of a script
+ * (src/lua/runtime/limits.ts). But V8 then compiles the generated code in one piece and outside of the heap, where
+ * nothing can measure or stop it, so that code has a fixed limit.
  */
 import { allocate, spend } from '../runtime/limits.ts';
 import { LuaSyntaxError } from './literals.ts';

@@ -1,9 +1,9 @@
 /**
  * What the code generator knows while it writes a function: names of variables, temporaries, lines.
  *
- * The JavaScript has each call on the line that it has in the Lua source, so that the stack of an error tells Lua's lines. The generator
- * writes `atLine(n)` in front of a call; `withLines` turns these marks into line breaks at the end. A mark may stand wherever JavaScript
- * allows a line break, so never directly after `return` or `yield`.
+ * The JavaScript has each call on the line that it has in the Lua source, so that the stack of an error tells Lua's
+ * lines. The generator writes `atLine(n)` in front of a call; `withLines` turns these marks into line breaks at the
+ * end. A mark may stand wherever JavaScript allows a line break, so never directly after `return` or `yield`.
  */
 import { allocate, spend } from '../runtime/limits.ts';
 import type { Call, Expression, FunctionBody, Variable } from './ast.ts';
@@ -31,7 +31,10 @@ export interface OperatorLine {
   readonly names: string;
 }
 
-/** Returns how to mark an operator's line. If the operands begin on an earlier line, a mark would move them down, so the line goes into the names. */
+/**
+ * Returns how to mark an operator's line. If the operands begin on an earlier line, a mark would move them down, so the
+ * line goes into the names.
+ */
 export function operatorLine(line: number, ...operands: readonly string[]): OperatorLine {
   return lineAfter(firstLine(operands) ?? line, line);
 }
@@ -105,7 +108,10 @@ export class CodeContext {
   /** The length of all code that has been written. */
   codeLength = 0;
   private readonly constantNames = new Map<unknown, string>();
-  /** Where the code of an operator or call begins. A search in the code of each part of a.b.c… would take minutes if that is long. */
+  /**
+   * Where the code of an operator or call begins. A search in the code of each part of a.b.c… would take minutes if
+   * that is long.
+   */
   private readonly firstLines = new Map<Expression, number>();
   current!: FunctionCode;
 
@@ -130,8 +136,8 @@ export class CodeContext {
   }
 
   /**
-   * Counts the finished code of a node, which includes that of its children, and returns it. `lengthBefore` is `codeLength` when the node
-   * began. Throws LuaSyntaxError if the chunk becomes too long.
+   * Counts the finished code of a node, which includes that of its children, and returns it. `lengthBefore` is
+   * `codeLength` when the node began. Throws LuaSyntaxError if the chunk becomes too long.
    */
   count(lengthBefore: number, code: string): string {
     this.codeLength = lengthBefore + code.length;

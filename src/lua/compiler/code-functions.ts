@@ -78,7 +78,9 @@ export function ipairsCursor(...args: readonly LuaValue[]): SequenceCursor {
   return new SequenceCursor(checkTable(args[0], 1, 'ipairs', args.length));
 }
 
-/** Implements `error(value)` for compiled code, which knows its position: 'chunk:line: '. See `raise` for `receiver`. */
+/**
+ * Implements `error(value)` for compiled code, which knows its position: 'chunk:line: '. See `raise` for `receiver`.
+ */
 export function errorAt(location: string, value: LuaValue, receiver?: unknown): LuaResults {
   const text = typeof value === 'number' ? textOfNumber(value) : value;
   return raise(receiver, new LuaError(typeof text === 'string' ? joinedText(location + text) : text));

@@ -44,7 +44,8 @@ export const HEAP_BYTES_PER_CHARACTER = 4;
 export const compiled = { codeLength: 0 };
 
 /**
- * Returns the text of a function that takes the values of SCOPE, the globals, the long strings and the constants, and returns the chunk's function.
+ * Returns the text of a function that takes the values of SCOPE, the globals, the long strings and the constants, and
+ * returns the chunk's function.
  */
 export function generate(
   source: string,

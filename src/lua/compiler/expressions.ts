@@ -164,7 +164,10 @@ export abstract class ExpressionParser extends Grammar {
       : { type: 'local', variable };
   }
 
-  /** Parses what follows a prefix: fields, indexes and arguments. `before` is the number of registers in use before the prefix. */
+  /**
+   * Parses what follows a prefix: fields, indexes and arguments. `before` is the number of registers in use before the
+   * prefix.
+   */
   protected suffixes(expression: Expression, before: number): Expression {
     for (;;) {
       switch (this.lexer.token) {

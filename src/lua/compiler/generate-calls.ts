@@ -1,5 +1,6 @@
 /**
- * Writes JavaScript for calls and lists of values. The code of a call has all results: one value as it is, several or none as an array.
+ * Writes JavaScript for calls and lists of values. The code of a call has all results: one value as it is, several or
+ * none as an array.
  */
 import type { Call, Expression } from './ast.ts';
 import { atLine, type CodeContext, literal, withoutLine } from './code-context.ts';
@@ -30,7 +31,10 @@ export function resultsOf(ctx: CodeContext, e: Expression, isLast = false): stri
   return e.type === 'call' || e.type === 'method' ? results(ctx, e, isLast) : expression(ctx, e);
 }
 
-/** Returns the code for all results of a call. `isLast` says that the function returns them, so that Lua forgets it before the call. */
+/**
+ * Returns the code for all results of a call. `isLast` says that the function returns them, so that Lua forgets it
+ * before the call.
+ */
 export function results(ctx: CodeContext, e: Call, isLast = false): string {
   if (isPlainError(ctx, e)) return errorCall(ctx, e, 'undefined');
   if (ctx.hasCoroutines) return inCoroutine(ctx, e, isLast);
@@ -64,8 +68,8 @@ export function statementCall(ctx: CodeContext, e: Call): string {
 }
 
 /**
- * Returns a comment about the call, for errors (src/lua/runtime/code-files.ts). It has `>` if the call is the last one of its function, `:` for a
- * method, and the function's name.
+ * Returns a comment about the call, for errors (src/lua/runtime/code-files.ts). It has `>` if the call is the last one
+ * of its function, `:` for a method, and the function's name.
  */
 function note(ctx: CodeContext, e: Call, isLast: boolean): string {
   const last = isLast ? '>' : '';
@@ -75,7 +79,10 @@ function note(ctx: CodeContext, e: Call, isLast: boolean): string {
   return text === '' ? '' : `/*${text}*/`;
 }
 
-/** Returns the code of the function to call, with its line, and that of the first argument that the source does not show. */
+/**
+ * Returns the code of the function to call, with its line, and that of the first argument that the source does not
+ * show.
+ */
 function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
   const line = atLine(e.line);
   if (e.type === 'method') {
@@ -96,7 +103,8 @@ function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
 }
 
 /**
- * Returns the code for f(a, g()), which needs no array if g returns one value, as it mostly does. What is evaluated before g waits in temporaries.
+ * Returns the code for f(a, g()), which needs no array if g returns one value, as it mostly does. What is evaluated
+ * before g waits in temporaries.
  */
 function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): string {
   const names = ctx.take(e.args.length + 2);
@@ -122,7 +130,10 @@ function isConstant(code: string): boolean {
   return code.length < LONG_CODE && /^(?:[\d.]+|"[^"\\]*"|true|false|undefined|L\d+)$/.test(withoutLine(code));
 }
 
-/** Returns the code for a call in a generator. There `begin` returns the results, or a generator that goes on with them after a yield. */
+/**
+ * Returns the code for a call in a generator. There `begin` returns the results, or a generator that goes on with them
+ * after a yield.
+ */
 function inCoroutine(ctx: CodeContext, e: Call, isLast: boolean): string {
   const [target, self] = targetOf(ctx, e);
   const args = [self, valueList(ctx, e.args)].filter(Boolean);

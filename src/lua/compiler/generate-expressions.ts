@@ -1,6 +1,6 @@
 /**
- * Writes JavaScript for expressions. The code of an expression has exactly one value and can stand as an operand or argument: what is not
- * a name, a literal or a call is in brackets.
+ * Writes JavaScript for expressions. The code of an expression has exactly one value and can stand as an operand or
+ * argument: what is not a name, a literal or a call is in brackets.
  */
 import type { BinaryOperator, Expression } from './ast.ts';
 import { atLine, type CodeContext, literal, nameOf, operatorLine } from './code-context.ts';
@@ -154,7 +154,10 @@ function isName(e: Expression): boolean {
   return e.type === 'local' || e.type === 'number';
 }
 
-/** Returns true if `operand` must be read after `other`. Lua reads a local variable last, so it sees what a call in `other` has assigned to it. */
+/**
+ * Returns true if `operand` must be read after `other`. Lua reads a local variable last, so it sees what a call in
+ * `other` has assigned to it.
+ */
 export function isReadLast(ctx: CodeContext, operand: Expression, other: Expression): boolean {
   if (operand.type !== 'local' || isName(other) || other.type === 'string' || other.type === 'function') return false;
   const { variable } = operand;

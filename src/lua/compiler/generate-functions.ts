@@ -5,7 +5,9 @@ import { isMultiple } from './generate-calls.ts';
 import { expression } from './generate-expressions.ts';
 import { block, countSteps } from './generate-statements.ts';
 
-/** Nested calls are counted in units of this many variables and temporaries, as an estimate of the stack that they need. */
+/**
+ * Nested calls are counted in units of this many variables and temporaries, as an estimate of the stack that they need.
+ */
 const NAMES_PER_DEPTH = 32;
 /** Each level of a deeper expression holds about NAMES_PER_LEVEL values on the stack. */
 const MAX_UNCOUNTED_NESTING = 32;
@@ -47,8 +49,8 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
 const BEGIN = 'begin';
 
 /**
- * Returns the code for `return f(…)` in f itself as a jump, because Lua needs no stack for it. Returns null if that is not possible, for example
- * because a closure would see how the parameters change.
+ * Returns the code for `return f(…)` in f itself as a jump, because Lua needs no stack for it. Returns null if that is
+ * not possible, for example because a closure would see how the parameters change.
  */
 export function jumpToBegin(ctx: CodeContext, value: Expression): string | null {
   const { current } = ctx;

@@ -1,8 +1,9 @@
 /**
  * What all rules of Lua's grammar share: expected tokens, nesting, and when Lua generates code.
  *
- * Lua generates code while it parses, and two things that scripts can see depend on that. An error names the line of the last token that was
- * read when the failing instruction was generated. And all that a function needs at the same time must fit into 250 registers.
+ * Lua generates code while it parses, and two things that scripts can see depend on that. An error names the line of
+ * the last token that was read when the failing instruction was generated. And all that a function needs at the same
+ * time must fit into 250 registers.
  */
 import type { Expression } from './ast.ts';
 import type { Lexer } from './lexer.ts';
@@ -62,7 +63,10 @@ export abstract class Grammar {
     if (this.registers >= REGISTERS) this.lexer.unexpected('function or expression too complex');
   }
 
-  /** Notes that a global or an index is read now. Until then its line is 0. `before` is the number of registers in use before the expression. */
+  /**
+   * Notes that a global or an index is read now. Until then its line is 0. `before` is the number of registers in use
+   * before the expression.
+   */
   protected read(expression: Expression, before: number): void {
     const { type } = expression;
     if (type !== 'global' && type !== 'index') return;

@@ -1,7 +1,8 @@
 /**
  * Cuts the source of a chunk into tokens.
  *
- * `next` makes the next token the current one: `token` says which, `text` is the name or the value of a string, `number` that of a number.
+ * `next` makes the next token the current one: `token` says which, `text` is the name or the value of a string,
+ * `number` that of a number.
  */
 import { chunkTooLarge, countNode, MAX_TOKENS } from './chunk-limits.ts';
 import { DIGIT, KINDS, LiteralReader, LuaSyntaxError, NEWLINE, RETURN, SPACE, WORD } from './literals.ts';

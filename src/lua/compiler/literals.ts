@@ -115,7 +115,10 @@ export class LiteralReader {
     return joinedText(value + source.slice(from, this.position++));
   }
 
-  /** Reads a backslash and the characters after it, and returns what they stand for. `before` is the string so far, for an error. */
+  /**
+   * Reads a backslash and the characters after it, and returns what they stand for. `before` is the string so far, for
+   * an error.
+   */
   private escape(before: string): string {
     const { bytes } = this;
     const byte = bytes[++this.position]!;

@@ -6,7 +6,10 @@ import { LoopParser } from './loops.ts';
 import { Names } from './names.ts';
 import * as t from './tokens.ts';
 
-/** Parses a chunk, or throws LuaSyntaxError. `source` has one character per byte. `chunk` is its name in error messages, for example user_script. */
+/**
+ * Parses a chunk, or throws LuaSyntaxError. `source` has one character per byte. `chunk` is its name in error messages,
+ * for example user_script.
+ */
 export function parse(source: string, chunk: string): Chunk {
   const lexer = new Lexer(source, chunk);
   return new Parser(lexer, new Names(lexer)).chunk();

@@ -1,8 +1,8 @@
 /**
  * Finds out which local variables always have the same type of value. Compiled code then needs no checks for them.
  *
- * It begins with the assumption that each variable has the type of the first value assigned to it, and gives up those that this contradicts,
- * until nothing changes.
+ * It begins with the assumption that each variable has the type of the first value assigned to it, and gives up those
+ * that this contradicts, until nothing changes.
  */
 import type { Expression, FunctionBody, Statement, Variable } from './ast.ts';
 import { countNode } from './chunk-limits.ts';

@@ -1,7 +1,8 @@
 /**
  * Collects the bytes of a long string: in a buffer of fixed size, and what does not fit there as a string.
  *
- * There is one writer for all libraries: what they write cannot call Lua code, so no other text begins before one is finished.
+ * There is one writer for all libraries: what they write cannot call Lua code, so no other text begins before one is
+ * finished.
  */
 import { constants } from 'node:buffer';
 import { allocate, joinedText, spend } from '../runtime/limits.ts';

@@ -1,4 +1,7 @@
-/** Sets of bytes for patterns: set[byte] is 1 if the byte belongs to it. Classes are those of C's locale, where bytes from 0x80 on have none. */
+/**
+ * Sets of bytes for patterns: set[byte] is 1 if the byte belongs to it. Classes are those of C's locale, where bytes
+ * from 0x80 on have none.
+ */
 import { spend } from '../runtime/limits.ts';
 export type ByteSet = Uint8Array;
 

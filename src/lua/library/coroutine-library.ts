@@ -15,7 +15,9 @@ function checkBody(value: LuaValue, name: string): LuaFunction {
   return canYield(value) ? value : badArgument(1, name, 'Lua function expected');
 }
 
-/** Resumes a coroutine. Like pcall, it returns true and what the coroutine yields or returns, or false and the error. */
+/**
+ * Resumes a coroutine. Like pcall, it returns true and what the coroutine yields or returns, or false and the error.
+ */
 function resume(...args: LuaValue[]): LuaResults {
   const [coroutine, ...values] = args;
   const found = checkCoroutine(coroutine, 'resume');

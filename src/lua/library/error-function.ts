@@ -1,4 +1,6 @@
-/** The function `error`. Its text begins with the line of its caller, which the stack of JavaScript tells, but slowly. */
+/**
+ * The function `error`. Its text begins with the line of its caller, which the stack of JavaScript tells, but slowly.
+ */
 import { optionalInt } from '../runtime/arguments.ts';
 import { run } from '../runtime/limits.ts';
 import { LuaError, raise } from '../runtime/lua-errors.ts';

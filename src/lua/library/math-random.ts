@@ -1,6 +1,6 @@
 /**
- * The random numbers of Redis's scripts: the generator drand48, whose state has 48 bits. It goes on from script to script, and begins
- * with the same numbers in each process.
+ * The random numbers of Redis's scripts: the generator drand48, whose state has 48 bits. It goes on from script to
+ * script, and begins with the same numbers in each process.
  */
 import { badArgument, checkInt } from '../runtime/arguments.ts';
 import { LuaError } from '../runtime/lua-errors.ts';

@@ -1,8 +1,8 @@
 import { LuaError } from '../runtime/lua-errors.ts';
 
 /**
- * An error somewhere in nested data. Only the library function itself can make a LuaError of it: from deep inside, the line of Lua that has
- * called it is too many frames away.
+ * An error somewhere in nested data. Only the library function itself can make a LuaError of it: from deep inside, the
+ * line of Lua that has called it is too many frames away.
  */
 export class NestedError {
   readonly text: string;

@@ -11,7 +11,10 @@ export const MAX_CAPTURES = 32;
 export const captureStarts = new Int32Array(MAX_CAPTURES);
 export const captureEnds = new Int32Array(MAX_CAPTURES);
 
-/** Returns a capture of the latest match, which goes from `start` to `end`. Without captures the whole match counts as the first one. */
+/**
+ * Returns a capture of the latest match, which goes from `start` to `end`. Without captures the whole match counts as
+ * the first one.
+ */
 export function captureOf(
   pattern: Pattern,
   subject: string,

@@ -7,7 +7,9 @@ import { type Conversion, formatFloat, formatSigned, formatUnsigned, padded } fr
 import { ParsedTexts } from './parsed-texts.ts';
 import { convertPieces } from './text-pieces.ts';
 
-/** A part of a format. Lua finds the conversions one by one, so a mistake counts only if everything before it is right. */
+/**
+ * A part of a format. Lua finds the conversions one by one, so a mistake counts only if everything before it is right.
+ */
 interface FormatItem {
   /** The literal text before the conversion. */
   text: string;

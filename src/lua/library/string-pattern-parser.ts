@@ -1,8 +1,9 @@
 /**
  * Patterns of Lua's string library, as a chain of nodes that the matcher (string-patterns.ts) follows.
  *
- * Lua reads a pattern while it matches, and so finds a mistake only if it comes that far. Here the mistake is a node that throws.
- * On every way to an item all items before it have been passed, so it is known here which captures are open there.
+ * Lua reads a pattern while it matches, and so finds a mistake only if it comes that far. Here the mistake is a node
+ * that throws. On every way to an item all items before it have been passed, so it is known here which captures are
+ * open there.
  */
 
 import { allocate, spend } from '../runtime/limits.ts';

@@ -1,10 +1,12 @@
 /**
  * Finds patterns in strings.
  *
- * A match follows the chain of nodes. An item that could also match fewer or more bytes notes this in its node, and where the chain does not
- * go on, the latest such item takes its next chance. Each node can be noted once at most, so neither recursion nor a stack is needed.
+ * A match follows the chain of nodes. An item that could also match fewer or more bytes notes this in its node, and
+ * where the chain does not go on, the latest such item takes its next chance. Each node can be noted once at most, so
+ * neither recursion nor a stack is needed.
  *
- * Invariant: no Lua code runs during a match, so the notes and the captures here belong to one match. Callers read what they need before they
+ * Invariant: no Lua code runs during a match, so the notes and the captures here belong to one match. Callers read what
+ * they need before they
  *   call a function of the script.
  */
 

@@ -162,7 +162,8 @@ function integerAt(data: string, start: number, size: number, isBigEndian: boole
   let low = wordAt(data, start, size, isBigEndian, 0);
   let high = wordAt(data, start, size, isBigEndian, 4);
   if (!isSigned) return unsigned(high, low);
-  // An x86-64 shift uses the lowest 6 bits of the count, so integers of more than 8 bytes have their sign somewhere below.
+  // An x86-64 shift uses the lowest 6 bits of the count, so integers of more than 8 bytes have their sign somewhere
+  // below.
   const sign = (size * 8 - 1) & 63;
   const highMask = sign < 32 ? -1 : -1 << (sign - 32);
   const lowMask = sign < 32 ? -1 << sign : 0;

@@ -1,6 +1,6 @@
 /**
- * Implements table.sort. The order of equal elements shows, and so does each call of the order function: elements are compared and exchanged in the
- * sequence of Lua 5.1, a quicksort with the median of three as pivot.
+ * Implements table.sort. The order of equal elements shows, and so does each call of the order function: elements are
+ * compared and exchanged in the sequence of Lua 5.1, a quicksort with the median of three as pivot.
  */
 import { checkFunction, checkTable } from '../runtime/arguments.ts';
 import { spend } from '../runtime/limits.ts';
@@ -71,7 +71,10 @@ function medianToMiddle(table: LuaTable, low: number, high: number, less: Order)
   return middle;
 }
 
-/** Partitions around the pivot. Elements before the returned position are not greater than the one there, and those after it are not less. */
+/**
+ * Partitions around the pivot. Elements before the returned position are not greater than the one there, and those
+ * after it are not less.
+ */
 function partition(table: LuaTable, low: number, high: number, pivotAt: number, less: Order): number {
   const pivot = table.get(pivotAt);
   exchange(table, pivotAt, pivot, high - 1, table.get(high - 1));

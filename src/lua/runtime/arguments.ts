@@ -3,14 +3,18 @@
  *
  *   sub(text, from) { … checkText(text, 1, 'sub', arguments.length) …
  *
- * `number` counts from 1. `given` is how many arguments the caller has given, for the difference between nil and no value.
+ * `number` counts from 1. `given` is how many arguments the caller has given, for the difference between nil and no
+ * value.
  */
 import { calledAs, LuaError } from './lua-errors.ts';
 import { type LuaFunction, type LuaValue, typeName } from './lua-values.ts';
 import { numberOf, textOfNumber } from './number-texts.ts';
 import { LuaTable } from './table.ts';
 
-/** Throws "bad argument #number to 'name' (reason)". If the source calls the function by another name, that one is shown. */
+/**
+ * Throws "bad argument #number to 'name' (reason)". If the source calls the function by another name, that one is
+ * shown.
+ */
 export function badArgument(number: number, name: string, reason: string): never {
   const call = calledAs();
   const shown = call === null ? '?' : call.name || name;
@@ -38,7 +42,10 @@ export function checkNumber(value: LuaValue, number: number, name: string, given
   return found === undefined ? wrongType(value, number, name, given, 'number') : found;
 }
 
-/** Returns the number without its fraction, as a conversion in C makes it: NaN and what does not fit into 64 bits become -2^63. */
+/**
+ * Returns the number without its fraction, as a conversion in C makes it: NaN and what does not fit into 64 bits become
+ * -2^63.
+ */
 export function checkInteger(value: LuaValue, number: number, name: string, given: number): number {
   const found = Math.trunc(checkNumber(value, number, name, given));
   return found >= -(2 ** 63) && found < 2 ** 63 ? found + 0 : -(2 ** 63);

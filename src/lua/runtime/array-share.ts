@@ -1,9 +1,15 @@
-/** How far the array of a table should reach. As in Lua, the size is a power of two, but here a quarter of the array must be in use, not half. */
+/**
+ * How far the array of a table should reach. As in Lua, the size is a power of two, but here a quarter of the array
+ * must be in use, not half.
+ */
 import type { LuaValue } from './lua-values.ts';
 
 const MAX_SIZE_LOG2 = 26;
 
-/** Returns the last of the integer keys in `hash` that the array should get. `length` is the current length of the array. */
+/**
+ * Returns the last of the integer keys in `hash` that the array should get. `length` is the current length of the
+ * array.
+ */
 export function lastArrayKey(hash: ReadonlyMap<LuaValue, LuaValue>, length: number): number {
   // For each power of two, this counts the keys that are up to it and above the one before.
   const counts = new Array<number>(MAX_SIZE_LOG2 + 1).fill(0);

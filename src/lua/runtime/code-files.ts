@@ -1,4 +1,7 @@
-/** Compiled code by the name of its file in JavaScript's stacks: a frame tells the chunk, the line, and what the code notes about the call. */
+/**
+ * Compiled code by the name of its file in JavaScript's stacks: a frame tells the chunk, the line, and what the code
+ * notes about the call.
+ */
 import type { LuaFunction } from './lua-values.ts';
 
 /** Matches the start of a file name such as lua:7:user_script. */
@@ -36,7 +39,9 @@ export function keepCode(file: string, code: string, main: LuaFunction): void {
   forgotten.register(main, file);
 }
 
-/** Forgets the code of a chunk at once. The registry would do it only after a collection and a turn of the event loop. */
+/**
+ * Forgets the code of a chunk at once. The registry would do it only after a collection and a turn of the event loop.
+ */
 export function forgetCode(main: LuaFunction): void {
   codeOf.delete(fileOf.get(main) ?? '');
 }
@@ -64,7 +69,10 @@ export function noteOf(frame: NodeJS.CallSite): CallNote {
   return { isLast: last !== '', isMethod: method !== '', name };
 }
 
-/** Returns a line of the code; `number` counts from 1. An array of all lines could take eight times the memory of the code. */
+/**
+ * Returns a line of the code; `number` counts from 1. An array of all lines could take eight times the memory of the
+ * code.
+ */
 function lineOf(code: string, number: number): string {
   let start = 0;
   for (let line = 1; line < number; line++) {

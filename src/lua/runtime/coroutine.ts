@@ -1,5 +1,6 @@
 /**
- * Coroutines. In a chunk that uses them, every function is a generator, so that it can stop in the middle of nested calls:
+ * Coroutines. In a chunk that uses them, every function is a generator, so that it can stop in the middle of nested
+ * calls:
  *
  *   f(x)  ──►  isGenerator(t = begin(f, x)) ? yield* t : t
  *
@@ -74,7 +75,9 @@ export type CoroutineStatus = 'suspended' | 'running' | 'normal' | 'dead';
 
 type Step = IteratorResult<readonly LuaValue[], LuaResults>;
 
-/** A Lua coroutine (type `thread`), which runs its body as a generator. `Coroutine.current` is the running one, or null. */
+/**
+ * A Lua coroutine (type `thread`), which runs its body as a generator. `Coroutine.current` is the running one, or null.
+ */
 export class Coroutine {
   static current: Coroutine | null = null;
   status: CoroutineStatus = 'suspended';
@@ -89,7 +92,10 @@ export class Coroutine {
     this.body = (body as Resumable).generator!;
   }
 
-  /** Runs to the next yield or the end. Returns what was yielded or returned; errors of the body pass through, and end it. */
+  /**
+   * Runs to the next yield or the end. Returns what was yielded or returned; errors of the body pass through, and end
+   * it.
+   */
   resume(args: readonly LuaValue[]): readonly LuaValue[] {
     if (this.status !== 'suspended') throw new LuaError(`cannot resume ${this.status} coroutine`);
     // To go on, JavaScript enters each of the coroutine's calls again.

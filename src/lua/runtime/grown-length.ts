@@ -1,9 +1,9 @@
 /**
- * The length (`#`) of a list with holes that was filled key by key: it depends on how Lua's table has grown. Its array part gets larger only
- * when its hash part is full, and then so large that more than half of it is used.
+ * The length (`#`) of a list with holes that was filled key by key: it depends on how Lua's table has grown. Its array
+ * part gets larger only when its hash part is full, and then so large that more than half of it is used.
  *
- * Lua sometimes uses the slot of a nil in the hash part again, which is not modelled: one in 1,000 lists of more than 13 values gets another
- * of its possible lengths.
+ * Lua sometimes uses the slot of a nil in the hash part again, which is not modelled: one in 1,000 lists of more than
+ * 13 values gets another of its possible lengths.
  */
 import type { LuaValue } from './lua-values.ts';
 

@@ -1,12 +1,12 @@
 /**
- * What a running script may use: time, depth of calls, and memory. Compiled code counts in `run`, which is cheap, and calls a function of
- * this file when a count is used up.
+ * What a running script may use: time, depth of calls, and memory. Compiled code counts in `run`, which is cheap, and
+ * calls a function of this file when a count is used up.
  *
- * Invariant 1: nothing that a script can reach runs for longer than about a millisecond without `spend`. Library functions that loop over
- *   strings or tables count, too.
+ * Invariant 1: nothing that a script can reach runs for longer than about a millisecond without `spend`. Library
+ *              functions that loop over strings or tables count, too.
  * Invariant 2: what ends a script (`SCRIPT_ENDED`) passes through pcall: only the engine catches it.
- * Invariant 3: counts only decide when the heap and the stack are measured. A script fails by the measurement, never by a count
- *   (rule "scripts are measured").
+ * Invariant 3: counts only decide when the heap and the stack are measured. A script fails by the measurement, never by
+ *              a count (rule "scripts are measured").
  * Invariant 4: a string that was joined from others passes through `joinedText` before a script gets it.
  */
 import { constants } from 'node:buffer';
@@ -20,15 +20,21 @@ const STEPS_PER_LOOK = 20_000;
 export const MAX_DEPTH = 19_990;
 /** A script may allocate this much before the heap is measured. */
 export const BYTES_PER_MEASUREMENT = 4 * 1024 * 1024;
-/** An operation that counts as one step may read or copy a whole text. Between two checks of the clock it may be this much. */
+/**
+ * An operation that counts as one step may read or copy a whole text. Between two checks of the clock it may be this
+ * much.
+ */
 const TEXT_BYTES_PER_LOOK = 32 * 1024 * 1024;
 /** A script can catch "not enough memory" with pcall. This many times the limit ends the script. */
 const MAX_EXCESS = 1.25;
-/** So does a script that catches the error this many times in a row, because each time costs a collection of the whole heap. */
+/**
+ * So does a script that catches the error this many times in a row, because each time costs a collection of the whole
+ * heap.
+ */
 const MAX_FAILED_COLLECTIONS = 3;
 /**
- * A script can always get this part of the limit for itself. And a collection must leave as much free, because otherwise a script just
- * below the limit would do nothing but collect garbage.
+ * A script can always get this part of the limit for itself. And a collection must leave as much free, because
+ * otherwise a script just below the limit would do nothing but collect garbage.
  */
 const MARGIN_SHARE = 1 / 8;
 /** Joined strings up to this length need no attention: their parts take nearly as much memory as the copy does. */
@@ -74,7 +80,9 @@ export const run = {
   minHeapBytes: Number.POSITIVE_INFINITY,
   /** Collections in a row after which an allocation still did not fit. */
   failedCollections: 0,
-  /** Collects garbage. The engine sets it together with `maxHeapBytes`. It may stop as soon as `isEnough` returns true. */
+  /**
+   * Collects garbage. The engine sets it together with `maxHeapBytes`. It may stop as soon as `isEnough` returns true.
+   */
   collectGarbage: (_isEnough: () => boolean): void => {},
   /** Bytes of joined strings that may still be left as references to their parts. */
   lazyBytes: 0,
@@ -133,7 +141,10 @@ const SHALLOW = 250;
 const MAX_SPREAD_VALUES = 128 * 1024;
 /** These values take a quarter of a megabyte of stack when they are passed as arguments. A command needs less. */
 const CAPACITY: readonly undefined[] = new Array(32_768).fill(undefined);
-/** This many times CAPACITY is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as much at its start. */
+/**
+ * This many times CAPACITY is enough for SHALLOW calls, MAX_SPREAD_VALUES and a command. A thread has four times as
+ * much at its start.
+ */
 const AMPLE_CAPACITIES = 32;
 const STEPS_PER_CAPACITY = 5000;
 
@@ -155,7 +166,10 @@ function hasCapacities(count: number): boolean {
   }
 }
 
-/** Returns true if there is enough stack for a command of the server. An overflow inside of a command would leave data half changed. */
+/**
+ * Returns true if there is enough stack for a command of the server. An overflow inside of a command would leave data
+ * half changed.
+ */
 export function hasCapacity(): boolean {
   if (run.depth + run.below > SHALLOW) return hasCapacities(1);
   if (run.spreadValues <= MAX_SPREAD_VALUES) return true;
@@ -194,8 +208,9 @@ export function allocateText(length: number, added = length): void {
 }
 
 /**
- * Counts a string that was made with + or `repeat`, and returns it. V8 keeps such a string as references to its parts, and copies them when
- * it is first read. No measurement would see that memory coming, so beyond `run.lazyBytes` the string is read at once.
+ * Counts a string that was made with + or `repeat`, and returns it. V8 keeps such a string as references to its parts,
+ * and copies them when it is first read. No measurement would see that memory coming, so beyond `run.lazyBytes` the
+ * string is read at once.
  */
 export function joinedText(text: string): string {
   const { length } = text;
@@ -206,7 +221,9 @@ export function joinedText(text: string): string {
   return text;
 }
 
-/** Returns a copy of a short string, for what outlives a script: a part of a long string keeps all of that string alive. */
+/**
+ * Returns a copy of a short string, for what outlives a script: a part of a long string keeps all of that string alive.
+ */
 export function detachedText(text: string): string {
   return Buffer.from(text, 'latin1').toString('latin1');
 }
@@ -231,12 +248,17 @@ function measure(bytes: number): void {
   throw new LuaError('not enough memory', 0);
 }
 
-/** Returns true if the script must end because of its memory: it has caught "not enough memory", or takes memory that nothing counts. */
+/**
+ * Returns true if the script must end because of its memory: it has caught "not enough memory", or takes memory that
+ * nothing counts.
+ */
 export function isHeapFull(): boolean {
   return run.failedCollections >= MAX_FAILED_COLLECTIONS || isOverHeap(run.maxHeapBytes * MAX_EXCESS, 0);
 }
 
-/** Returns true if `bytes` more would take the heap over `limit`. Garbage is collected before a script suffers from it. */
+/**
+ * Returns true if `bytes` more would take the heap over `limit`. Garbage is collected before a script suffers from it.
+ */
 function isOverHeap(limit: number, bytes: number): boolean {
   const margin = limit * MARGIN_SHARE;
   const used = heapBytes();
@@ -254,7 +276,10 @@ function isOverHeap(limit: number, bytes: number): boolean {
   return !isEnough();
 }
 
-/** Returns the used part of this thread's heap, with garbage. Buffers do not count: they are mostly those of other clients. */
+/**
+ * Returns the used part of this thread's heap, with garbage. Buffers do not count: they are mostly those of other
+ * clients.
+ */
 export function heapBytes(): number {
   return getHeapStatistics().used_heap_size;
 }

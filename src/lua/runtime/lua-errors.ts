@@ -1,9 +1,9 @@
 /**
  * Errors of Lua code, and where they happened.
  *
- * Compiled code has the lines of its Lua source, so the stack of JavaScript tells the line (code-files.ts).
- * Functions of the library that call a function of the script do it through `callFromLibrary`: that frame is one level of Lua's stack without
- * a line.
+ * Compiled code has the lines of its Lua source, so the stack of JavaScript tells the line (code-files.ts). Functions
+ * of the library that call a function of the script do it through `callFromLibrary`: that frame is one level of Lua's
+ * stack without a line.
  */
 import { type CallNote, isCompiled, locationOf, noteOf, type SourceLocation } from './code-files.ts';
 import { counted, joinedText, MAX_DEPTH, overflow, run, spend } from './limits.ts';
@@ -26,14 +26,17 @@ type Trace = { stack?: unknown };
 export class LuaError {
   /** Mostly a string; `error` takes any value. */
   readonly value: LuaValue;
-  /** Holds the stack. It is null inside of pcall, where nobody asks for the position: capturing it takes 20 times as long as a throw and catch. */
+  /**
+   * Holds the stack. It is null inside of pcall, where nobody asks for the position: capturing it takes 20 times as
+   * long as a throw and catch.
+   */
   private readonly trace: Trace | null;
   /** The number of innermost functions that had not begun. They do not count for the error's position. */
   private readonly skipped: number;
 
   /**
-   * `level` is as in Lua's `error`. With 1, the text begins with the line that called the library function. With 2, it begins with the line that
-   * called that function. With 0, the text stays as it is.
+   * `level` is as in Lua's `error`. With 1, the text begins with the line that called the library function. With 2, it
+   * begins with the line that called that function. With 0, the text stays as it is.
    */
   constructor(value: LuaValue, level = 0, skipped = 0) {
     this.skipped = skipped;
@@ -49,7 +52,10 @@ export class LuaError {
   }
 }
 
-/** Returns 'chunk:line: ' of the caller at `level`, or '' if that has no line. Level 1 is the caller of the running library function. */
+/**
+ * Returns 'chunk:line: ' of the caller at `level`, or '' if that has no line. Level 1 is the caller of the running
+ * library function.
+ */
 export function where(level: number): string {
   return prefix(caller(level));
 }
@@ -59,7 +65,10 @@ export function runningLine(): number {
   return locations(stack(MAX_FRAMES, runningLine)).find((location) => location !== null)?.line ?? 0;
 }
 
-/** Returns how the running library function was called, or null if the library (pcall, for example) called it, so that it has no name. */
+/**
+ * Returns how the running library function was called, or null if the library (pcall, for example) called it, so that
+ * it has no name.
+ */
 export function calledAs(): Pick<CallNote, 'name' | 'isMethod'> | null {
   const frame = levels(1, calledAs)[0];
   if (frame === undefined) return { name: '', isMethod: false };
@@ -80,7 +89,9 @@ function caller(level: number): SourceLocation | null | undefined {
   return frame === undefined || (level > 1 && noteOf(frame).isLast) ? undefined : locationOf(frame);
 }
 
-/** Returns the frames below that of `top` that are levels of Lua's stack: the first `count` of them, and perhaps more. */
+/**
+ * Returns the frames below that of `top` that are levels of Lua's stack: the first `count` of them, and perhaps more.
+ */
 function levels(count: number, top: unknown): NodeJS.CallSite[] {
   spend(STEPS_PER_STACK);
   const found = ownLevels(framesOf(stack(FEW_FRAMES, top)));
@@ -135,8 +146,8 @@ const MAX_NESTED = 198;
 export const PROTECTED = Symbol('protected');
 
 /**
- * Throws an error, or returns it if pcall is the caller: `return raise(this, error)`. Pcall takes a returned error like a thrown one, and throwing
- * takes a microsecond.
+ * Throws an error, or returns it if pcall is the caller: `return raise(this, error)`. Pcall takes a returned error like
+ * a thrown one, and throwing takes a microsecond.
  */
 export function raise(receiver: unknown, error: LuaError): LuaResults {
   if (receiver !== PROTECTED) throw error;

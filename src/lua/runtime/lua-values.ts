@@ -6,8 +6,8 @@
  *   number     number                          thread     Coroutine
  *   string     string, one character per byte  userdata   LightUserdata
  *
- * A function returns one value as it is, and any other number of values as an array: no Lua value is an array. Arrays of results and of
- * variable arguments are shared, so nobody changes them.
+ * A function returns one value as it is, and any other number of values as an array: no Lua value is an array. Arrays
+ * of results and of variable arguments are shared, so nobody changes them.
  */
 import type { Coroutine } from './coroutine.ts';
 import { LuaTable } from './table.ts';

@@ -1,6 +1,6 @@
 /**
- * Numbers as cmsgpack and struct store them. `words` are the lowest 32 bits and the highest of a double, or, the first one, a float:
- * the processors that Node.js runs on are all little-endian.
+ * Numbers as cmsgpack and struct store them. `words` are the lowest 32 bits and the highest of a double, or, the first
+ * one, a float: the processors that Node.js runs on are all little-endian.
  */
 const words = new Uint32Array(2);
 const double = new Float64Array(words.buffer);

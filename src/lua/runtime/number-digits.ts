@@ -1,8 +1,8 @@
 /**
  * Decimal digits of numbers as C's printf rounds them: the exact binary value, half to even.
  *
- * JavaScript's toFixed and toExponential are exact, too, but round ties up: (2.5).toFixed(0) is "3". So what may be a tie, and what they
- * do not cover, is computed with BigInt here. All numbers are finite and not negative.
+ * JavaScript's toFixed and toExponential are exact, too, but round ties up: (2.5).toFixed(0) is "3". So what may be a
+ * tie, and what they do not cover, is computed with BigInt here. All numbers are finite and not negative.
  */
 
 const bits = new BigUint64Array(1);

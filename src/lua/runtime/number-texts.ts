@@ -36,7 +36,10 @@ export function argumentText(n: number): string {
   return Number.isNaN(n) ? textOfNotFinite(n) : formatDouble(n);
 }
 
-/** Returns 'inf' or '-nan'. JavaScript does not tell the sign of NaN. On x86-64 every operation that has no result gives a negative one. */
+/**
+ * Returns 'inf' or '-nan'. JavaScript does not tell the sign of NaN. On x86-64 every operation that has no result gives
+ * a negative one.
+ */
 export function textOfNotFinite(size: number): string {
   return size === Number.POSITIVE_INFINITY ? 'inf' : '-nan';
 }
@@ -102,7 +105,10 @@ function timesPowerOf2(mantissa: bigint, exponent: number): number {
   return Number(kept) * 2 ** (exponent + dropped);
 }
 
-/** Implements `tonumber` with a base from 2 to 36 other than 10. Like strtoul, it makes 2^64 - 1 of "-1". Returns undefined if it is no number. */
+/**
+ * Implements `tonumber` with a base from 2 to 36 other than 10. Like strtoul, it makes 2^64 - 1 of "-1". Returns
+ * undefined if it is no number.
+ */
 export function parseInteger(text: string, base: number): number | undefined {
   if (text.length > FREE_LENGTH) spend(text.length);
   const parts = INTEGER.exec(untilNul(text));

@@ -1,8 +1,8 @@
 /**
  * Operators of Lua, for compiled code and for the library. Each begins with the case without metatables.
  *
- * `names` says how the source calls the operands, for error texts: "local 'x'", for two operands "local 'x'|field 'y'". Where the error
- * has another line than the JavaScript, the line stands before it: "17:local 'x'".
+ * `names` says how the source calls the operands, for error texts: "local 'x'", for two operands "local 'x'|field 'y'".
+ * Where the error has another line than the JavaScript, the line stands before it: "17:local 'x'".
  */
 
 import { withFirst } from './coroutine.ts';
@@ -114,7 +114,10 @@ export function length(value: LuaValue, names?: string): number {
 
 // ---- calls
 
-/** Returns the function that a call of `value` runs. If there is none, the returned function throws, because Lua evaluates the arguments first. */
+/**
+ * Returns the function that a call of `value` runs. If there is none, the returned function throws, because Lua
+ * evaluates the arguments first.
+ */
 export function callable(value: LuaValue, names?: string): LuaFunction {
   if (typeof value === 'function') return value;
   const handler = metamethod(value, '__call');
@@ -147,7 +150,10 @@ const difference: Operation = (a, b) => a - b;
 const product: Operation = (a, b) => a * b;
 const quotient: Operation = (a, b) => a / b;
 
-/** Returns `a % b` with the sign of b. It is rounded as in Lua, which shows with fractions, so JavaScript's % serves only for small integers. */
+/**
+ * Returns `a % b` with the sign of b. It is rounded as in Lua, which shows with fractions, so JavaScript's % serves
+ * only for small integers.
+ */
 export function remainder(a: number, b: number): number {
   if (a > 0 && b > 0 && (a | 0) === a && (b | 0) === b) return a % b;
   return a - Math.floor(a / b) * b;
@@ -222,7 +228,10 @@ export function equal(a: LuaValue, b: LuaValue): boolean {
   );
 }
 
-/** Returns `a < b`, using __lt for other operands than two numbers or two strings. Throws LuaError if they cannot be compared. */
+/**
+ * Returns `a < b`, using __lt for other operands than two numbers or two strings. Throws LuaError if they cannot be
+ * compared.
+ */
 export function lessThan(a: LuaValue, b: LuaValue): boolean {
   if (typeof a === 'number' && typeof b === 'number') return a < b;
   if (typeof a === 'string' && typeof b === 'string') return a < b;

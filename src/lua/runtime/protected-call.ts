@@ -14,8 +14,8 @@ const TOO_LARGE =
 const TOO_DEEP = 'Maximum call stack size exceeded';
 
 /**
- * Returns `thrown` as a Lua error. Throws again what Lua code must not catch: the end of the script, our own bugs, and all that was thrown inside of
- * a command.
+ * Returns `thrown` as a Lua error. Throws again what Lua code must not catch: the end of the script, our own bugs, and
+ * all that was thrown inside of a command.
  */
 export function errorOf(thrown: unknown): LuaError {
   if (run.isInServer) throw thrown;
@@ -52,7 +52,10 @@ function success(results: LuaResults): LuaResults {
   return Array.isArray(results) ? [true, ...counted(results)] : [true, results as LuaValue];
 }
 
-/** Implements Lua's pcall: returns true and the results, or false and the error. An error table of redis.call becomes its text. */
+/**
+ * Implements Lua's pcall: returns true and the results, or false and the error. An error table of redis.call becomes
+ * its text.
+ */
 export function pcall(f: LuaValue, ...args: readonly LuaValue[]): LuaResults {
   // Without arguments, Redis calls the `true` that it has put there as the first result.
   const called = arguments.length === 0 ? true : f;

@@ -7,8 +7,8 @@ import type { LuaTable } from './table.ts';
 const FREE_GAP = 100;
 
 /**
- * Visits the entries of a table: first the array, then the others in the order in which they were added. It ends, even if each turn adds a
- * key that is not an array index.
+ * Visits the entries of a table: first the array, then the others in the order in which they were added. It ends, even
+ * if each turn adds a key that is not an array index.
  */
 export class TableCursor {
   key: LuaValue;

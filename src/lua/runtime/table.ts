@@ -5,8 +5,9 @@
  *   value   array[key - 1]   │ hash.get(key)
  *
  * Invariant 1: `hash` never has the key array.length + 1, so the array has no end inside a sequence.
- * Invariant 2: a key that is set to nil stays in `hash` with the value undefined: `next` can go on from it. Such keys are removed before
- *   a new key is added, when they are the majority, and when a traversal begins with them.
+ * Invariant 2: a key that is set to nil stays in `hash` with the value undefined: `next` can go on from it. Such keys
+ *              are removed before a new key is added, when they are the majority, and when a traversal begins with
+ *              them.
  */
 
 import { lastArrayKey } from './array-share.ts';
@@ -47,7 +48,10 @@ export class LuaTable {
   private gaps = 0;
   /** The approximate number of keys in `hash` whose value is undefined. */
   private removed = 0;
-  /** True if `next` may get a key that is gone: one that the array had, or that `hash` had before all of its current keys. */
+  /**
+   * True if `next` may get a key that is gone: one that the array had, or that `hash` had before all of its current
+   * keys.
+   */
   hasLostKeys = false;
   /** Where the last `next` has stopped, for the one that follows. */
   private cursor: TableCursor | null = null;
@@ -133,7 +137,10 @@ export class LuaTable {
     this.removed = 0;
   }
 
-  /** Removes the keys before the first one that has a value: loops that empty a table with `next(t)` would pass them each time. */
+  /**
+   * Removes the keys before the first one that has a value: loops that empty a table with `next(t)` would pass them
+   * each time.
+   */
   forgetFirstRemoved(hash: Map<LuaValue, LuaValue>): void {
     if (this.removed <= KEPT_REMOVED) return;
     for (const [key, value] of hash) {
@@ -154,7 +161,10 @@ export class LuaTable {
     if (this.integers > 0) this.moveIntegers();
   }
 
-  /** Sets a key beyond the array. The array grows over gaps as long as a quarter of it is used: the hash would need more memory. */
+  /**
+   * Sets a key beyond the array. The array grows over gaps as long as a quarter of it is used: the hash would need more
+   * memory.
+   */
   private setInteger(key: number, value: LuaValue): void {
     const { array } = this;
     const gap = key - array.length - 1;
@@ -239,7 +249,10 @@ export class LuaTable {
     if (array.length > 0 && array[array.length - 1] === undefined) this.shorten();
   }
 
-  /** Returns the result of `#`: an n with a value at n, but none at n + 1. It finds the same n as Lua for tables that a constructor has made. */
+  /**
+   * Returns the result of `#`: an n with a value at n, but none at n + 1. It finds the same n as Lua for tables that a
+   * constructor has made.
+   */
   length(): number {
     const { array } = this;
     let high = array.length;
@@ -253,7 +266,10 @@ export class LuaTable {
     return low;
   }
 
-  /** Returns true if there is a key after `key`, or any key if `key` is undefined. Then `nextKey` and `nextValue` have that entry. */
+  /**
+   * Returns true if there is a key after `key`, or any key if `key` is undefined. Then `nextKey` and `nextValue` have
+   * that entry.
+   */
   next(key: LuaValue): boolean {
     if (key === undefined || this.cursor === null || this.cursor.key !== key) this.cursor = new TableCursor(this, key);
     return this.cursor.advance();

@@ -1,4 +1,7 @@
-/** Exceptions in the acceptor's handlers for commands. Those that change no data answer with an error, and the server goes on. */
+/**
+ * Exceptions in the acceptor's handlers for commands. Those that change no data answer with an error, and the server
+ * goes on.
+ */
 
 import { exceptionError } from '../../engine/api/errors.ts';
 import type { AcceptorRequest, Asker } from '../../engine/api/session/acceptor-requests.ts';
@@ -21,7 +24,9 @@ const CORE_REQUESTS = [
 
 type Request = AcceptorRequest & Asker;
 
-/** The kinds of requests whose handlers may fail, each with a function that returns how many replies the client expects. */
+/**
+ * The kinds of requests whose handlers may fail, each with a function that returns how many replies the client expects.
+ */
 export type RecoverableRequests = {
   readonly [Kind in Request['kind']]?: (request: Extract<Request, { kind: Kind }>) => number;
 };
@@ -38,8 +43,8 @@ export interface FailureDeps {
 }
 
 /**
- * Returns `handlers`, with those of CORE_REQUESTS and `further` wrapped so that an exception becomes an error reply. These handlers must
- * answer as their last step, or their client would get two replies.
+ * Returns `handlers`, with those of CORE_REQUESTS and `further` wrapped so that an exception becomes an error reply.
+ * These handlers must answer as their last step, or their client would get two replies.
  */
 export function answeringFailures(
   handlers: MessageHandlers<FromWorker>,

@@ -1,4 +1,7 @@
-/** The main thread: creates the shared memory, starts the other threads, loads the data, and gives connections to the workers. */
+/**
+ * The main thread: creates the shared memory, starts the other threads, loads the data, and gives connections to the
+ * workers.
+ */
 
 import { unlinkSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
@@ -71,7 +74,10 @@ import { WorkerPool } from './worker-pool.ts';
 /** Clients wait this long for the data before they get LOADING. */
 const TIMEOUT_MS = 150;
 
-/** Holds all parts of the main thread. The constructor opens the data directory and creates the shared memory; `run` starts the server. */
+/**
+ * Holds all parts of the main thread. The constructor opens the data directory and creates the shared memory; `run`
+ * starts the server.
+ */
 export class Acceptor {
   readonly host: Host;
   private readonly loaded: LoadedSettings;
@@ -295,7 +301,9 @@ export class Acceptor {
     return this.featureParts.find((part) => part.dataKeeper !== undefined)?.dataKeeper;
   }
 
-  /** Sends a reply, which is RESP in latin1, to the client that waits for it. With `isLast` its connection then closes. */
+  /**
+   * Sends a reply, which is RESP in latin1, to the client that waits for it. With `isLast` its connection then closes.
+   */
   answer({ worker, session }: Asker, reply: string, isLast = false): void {
     this.supervisor.send(worker, { kind: 'answer', session, reply, isLast });
   }

@@ -60,7 +60,9 @@ export class ConnectionRouter {
     return Math.min(this.wanted, owners.inService);
   }
 
-  /** The number of workers that the load and the number of connections ask for. The pool starts those that are missing. */
+  /**
+   * The number of workers that the load and the number of connections ask for. The pool starts those that are missing.
+   */
   get wanted(): number {
     const min = Math.ceil(this.deps.openConnections() / CONNECTIONS_PER_WORKER);
     return Math.max(this.isOn ? this.needed.count : 1, min);
@@ -101,8 +103,8 @@ export class ConnectionRouter {
   }
 
   /**
-   * Returns the most workers that this round may ask for. Threads cost memory, so more start only when all in service serve. Their number
-   * at most doubles, and each needs a connection that can come to it.
+   * Returns the most workers that this round may ask for. Threads cost memory, so more start only when all in service
+   * serve. Their number at most doubles, and each needs a connection that can come to it.
    */
   private ceilingOf(reports: readonly LoadReport[]): number {
     const inService = reports.length;
@@ -112,8 +114,8 @@ export class ConnectionRouter {
   }
 
   /**
-   * Returns the total load and the cores that workers may use. Clients on this machine need cores too, so a worker that takes theirs lowers
-   * the throughput. Other programs get no such regard.
+   * Returns the total load and the cores that workers may use. Clients on this machine need cores too, so a worker that
+   * takes theirs lowers the throughput. Other programs get no such regard.
    */
   private demandOf(reports: readonly LoadReport[], nowMs: number): Demand {
     const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
@@ -122,7 +124,8 @@ export class ConnectionRouter {
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
     if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY };
     const { idle, own } = this.deps.coreUse(nowMs);
-    // Reports are older than this reading. When a load ends they still show busy workers, beside the cores that it has left idle.
+    // Reports are older than this reading. When a load ends they still show busy workers, beside the cores that it has
+    // left idle.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
     return { busy: busy * current, cores: sum('cpu') * current + idle };
   }

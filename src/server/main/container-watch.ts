@@ -1,15 +1,17 @@
 /**
- * Keeps the process within the memory limit of its container. It measures the process, and turns the result into two bounds for the size of
- * the data. Workers compare them before each write, as they do with maxmemory, so a burst between two measurements is stopped, too.
+ * Keeps the process within the memory limit of its container. It measures the process, and turns the result into two
+ * bounds for the size of the data. Workers compare them before each write, as they do with maxmemory, so a burst
+ * between two measurements is stopped, too.
  *
  *   0 ──────── needed: resident, without free pages ────────► soft ────────► hard ────────► limit
  *                                                          evict, or OOM     OOM          the kernel ends the process
  *
- * Invariant 1: deleting a key lowers no bound. The hole that it leaves in a page counts as room until the allocator takes new pages in spite
- *              of it. Otherwise each eviction would call for the next one.
- * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that. The cause may be memory that
- *              no eviction frees.
- * Invariant 3: free pages stay resident only below the soft mark. They are room for data, but buffers, heaps and the kernel cannot use them.
+ * Invariant 1: deleting a key lowers no bound. The hole that it leaves in a page counts as room until the allocator
+ *              takes new pages in spite of it. Otherwise each eviction would call for the next one.
+ * Invariant 2: while the process stays above the soft mark, at most a quarter of the data is evicted for that. The
+ *              cause may be memory that no eviction frees.
+ * Invariant 3: free pages stay resident only below the soft mark. They are room for data, but buffers, heaps and the
+ *              kernel cannot use them.
  */
 import type { ContainerLimit, DataBounds } from '../../engine/stats/container-limit.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
@@ -22,7 +24,9 @@ const MIB = 2 ** 20;
 const RESERVE_SHARE = 0.1;
 const MIN_RESERVE_BYTES = 32 * MIB;
 const KEPT_SHARE = 0.75;
-/** Above the hard mark, this much may be written between two measurements while it fits into the holes of deleted keys. */
+/**
+ * Above the hard mark, this much may be written between two measurements while it fits into the holes of deleted keys.
+ */
 const TRIAL_BYTES = MIB;
 /** With less room than this, the buffers of a burst could use it up between two measurements at the usual interval. */
 const NEAR_BYTES = 256 * MIB;

@@ -1,6 +1,7 @@
 /**
- * The setting daemonize. Node.js cannot fork, so the command starts itself again in a session of its own, and waits until that server accepts
- * clients. Meanwhile it shows the server's standard error. So a start that fails early says why and has exit code 1, unlike in Redis.
+ * The setting daemonize. Node.js cannot fork, so the command starts itself again in a session of its own, and waits
+ * until that server accepts clients. Meanwhile it shows the server's standard error. So a start that fails early says
+ * why and has exit code 1, unlike in Redis.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,7 +19,10 @@ export function isDaemon(): boolean {
   return process.env[IN_BACKGROUND] !== undefined;
 }
 
-/** Starts this command again in the background, with `input` as its standard input. Returns the exit code for this process. */
+/**
+ * Starts this command again in the background, with `input` as its standard input. Returns the exit code for this
+ * process.
+ */
 export async function startDaemon(input: Uint8Array): Promise<number> {
   const server = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
     detached: true,

@@ -1,4 +1,7 @@
-/** Warns in the log when peers have got data without the parts that their dialect lacks. Any thread counts that, also under latches. */
+/**
+ * Warns in the log when peers have got data without the parts that their dialect lacks. Any thread counts that, also
+ * under latches.
+ */
 import type { Log } from '../../engine/stats/log.ts';
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';

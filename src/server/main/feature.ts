@@ -1,6 +1,7 @@
 /**
- * A feature: something that the server can be built without. The core knows features only by this interface, and src/features/list.ts
- * names them. Declarations are loaded always; `main` and `worker` load their code with `import()`, and only if the feature is on.
+ * A feature: something that the server can be built without. The core knows features only by this interface, and
+ * src/features/list.ts names them. Declarations are loaded always; `main` and `worker` load their code with `import()`,
+ * and only if the feature is on.
  */
 
 import { CORE_COMMANDS } from '../../commands/command-table.ts';
@@ -73,8 +74,8 @@ export interface MainPart extends ShutdownHooks {
   /** Called after CONFIG SET has changed ports or addresses. */
   afterListen?(): Promise<void>;
   /**
-   * Called by a DataKeeper under all latches, when this server begins or stops to decide about all data. At the start it does not. The call
-   * with false comes before any durable position moves past a change that is not committed.
+   * Called by a DataKeeper under all latches, when this server begins or stops to decide about all data. At the start
+   * it does not. The call with false comes before any durable position moves past a change that is not committed.
    */
   onLeadChange?(leads: boolean): void;
   /** Called again and again by a DataKeeper that urgently needs a snapshot while another one runs. */
@@ -94,15 +95,18 @@ export interface DataKeeper {
   /** Returns true while the keeper needs what is left of the disk, so that no RDB file may be saved. */
   isDiskFull(): boolean;
   /**
-   * Returns a test that becomes true when the present data is committed, and lacks no write that was acknowledged so far. Call it under all
-   * latches while this server leads. The test is valid only until MainPart.onLeadChange.
+   * Returns a test that becomes true when the present data is committed, and lacks no write that was acknowledged so
+   * far. Call it under all latches while this server leads. The test is valid only until MainPart.onLeadChange.
    */
   beginProof(): () => boolean;
   /** Does what BGREWRITEAOF asks for. Resolves with null, or why it failed. */
   compact(): Promise<string | null>;
 }
 
-/** What the features of the main thread see of each other. Each adds an optional member by declaration merging, and sets it if it is on. */
+/**
+ * What the features of the main thread see of each other. Each adds an optional member by declaration merging, and sets
+ * it if it is on.
+ */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface MainFeatures {}
 

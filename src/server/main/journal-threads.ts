@@ -16,7 +16,9 @@ import type { JournalRenewal } from '../persistence/journal-renewal.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { ProcessMemory } from './process-memory.ts';
 
-/** These threads run little code, for which V8 would reserve 512 MB of address space each, and their objects die young. */
+/**
+ * These threads run little code, for which V8 would reserve 512 MB of address space each, and their objects die young.
+ */
 const resourceLimits = { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 };
 
 export interface JournalThreadsDeps {
@@ -35,7 +37,10 @@ export class JournalThreads {
   private readonly deps: JournalThreadsDeps;
   private readonly control: JournalControl;
   private hasStarted = false;
-  /** Resolves when the journal thread has loaded its code, or at once if none was started. Its death is reported by the supervisor. */
+  /**
+   * Resolves when the journal thread has loaded its code, or at once if none was started. Its death is reported by the
+   * supervisor.
+   */
   running: Promise<void> = Promise.resolve();
 
   constructor(deps: JournalThreadsDeps) {

@@ -1,6 +1,6 @@
 /**
- * Logs threads that hold latches for long, and the command that they run. Nothing else happens to a long command: others wait for it, as in
- * Redis.
+ * Logs threads that hold latches for long, and the command that they run. Nothing else happens to a long command:
+ * others wait for it, as in Redis.
  */
 import { LatchWatch, type LongHold } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { CommandTable } from '../../engine/api/command.ts';

@@ -5,7 +5,8 @@
  *   relieve  its worker is busy, and another one has much less to do, or far fewer connections
  *   home     most of its commands use the shards of another worker, and its worker meets busy latches
  *
- * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection in exchange.
+ * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection
+ *              in exchange.
  * Invariant 2: a move home never makes a worker so busy that the next round would relieve it.
  */
 import type { ConnectionLoad, LoadReport, MoveRequest } from '../threads/routing-messages.ts';
@@ -33,8 +34,8 @@ interface PlannedWorker {
 }
 
 /**
- * Returns the moves of one round. `reports` is indexed by worker, with null for a stuck worker, which takes no part. Only workers 0 to
- * `serving` - 1 get connections.
+ * Returns the moves of one round. `reports` is indexed by worker, with null for a stuck worker, which takes no part.
+ * Only workers 0 to `serving` - 1 get connections.
  */
 export function planMoves(reports: readonly (LoadReport | null)[], serving: number): Move[] {
   const workers = reports.flatMap((report, worker) =>
@@ -80,7 +81,10 @@ class MovePlan {
     }
   }
 
-  /** Moves connections away from a crowded worker. Saturated workers all look equally busy, but the clients of a crowded one wait longer. */
+  /**
+   * Moves connections away from a crowded worker. Saturated workers all look equally busy, but the clients of a crowded
+   * one wait longer.
+   */
   thinOut(from: PlannedWorker): void {
     for (const connection of [...from.movable].reverse())
       if (from.active > this.fairShare * CROWDED + 1) this.tryMove(connection, from, this.minBy('active'), () => true);
@@ -104,15 +108,18 @@ class MovePlan {
   }
 
   /**
-   * Returns the worker where a connection belongs, or null. If the owner of its shards does not serve, all connections that use those
-   * shards still meet at one worker.
+   * Returns the worker where a connection belongs, or null. If the owner of its shards does not serve, all connections
+   * that use those shards still meet at one worker.
    */
   private homeOf({ home }: ConnectionLoad): PlannedWorker | null {
     if (home < 0) return null;
     return this.targets.find(({ worker }) => worker === home) ?? this.targets[home % this.targets.length];
   }
 
-  /** Plans a move, or an exchange if `to` is full, provided that `accepts` agrees to the load that would go from `from` to `to`. */
+  /**
+   * Plans a move, or an exchange if `to` is full, provided that `accepts` agrees to the load that would go from `from`
+   * to `to`.
+   */
   private tryMove(
     connection: ConnectionLoad,
     from: PlannedWorker,

@@ -20,11 +20,14 @@ const STUCK_MS = 500;
 /** If no worker's event loop has turned for this long, the server shows no sign of life. */
 const HUNG_MS = 5000;
 /**
- * Connections beyond this number begin on all workers, because they may become subscribers or track keys, and then cannot move. The others
- * move to the serving workers when they run commands.
+ * Connections beyond this number begin on all workers, because they may become subscribers or track keys, and then
+ * cannot move. The others move to the serving workers when they run commands.
  */
 const FEW_CONNECTIONS = 16;
-/** Connections that cannot move would not follow a later load. So a worker starts for each group of this many, before they are given out. */
+/**
+ * Connections that cannot move would not follow a later load. So a worker starts for each group of this many, before
+ * they are given out.
+ */
 const FIXED_PER_WORKER = 4;
 /** Such a connection waits at most this long for a new worker, if another one could serve it. */
 const MAX_HOLD_MS = 2000;
@@ -120,7 +123,10 @@ export class NewConnections {
     return true;
   }
 
-  /** Returns the number of workers for the connections that cannot move, with `more` new ones. Those that are no clients yet count, too. */
+  /**
+   * Returns the number of workers for the connections that cannot move, with `more` new ones. Those that are no clients
+   * yet count, too.
+   */
   workersForFixed(more: number): number {
     return Math.ceil((this.open + more - this.deps.movableClients()) / FIXED_PER_WORKER);
   }
@@ -136,7 +142,10 @@ export class NewConnections {
     }
   }
 
-  /** Notes that an open connection has left worker `from`. Returns the worker that gets it, which is `to` if that one can take it. */
+  /**
+   * Notes that an open connection has left worker `from`. Returns the worker that gets it, which is `to` if that one
+   * can take it.
+   */
   pass(from: number, to: number): number {
     this.handed[from]--;
     const takesIt = to !== ANY_WORKER && to < this.deps.access.owners.inService && !this.isStuck(to);
@@ -177,8 +186,8 @@ export class NewConnections {
   }
 
   /**
-   * Returns the worker with the fewest open connections among the first that are not stuck, or among all if all are stuck. Only plain
-   * connections can move when the load grows, so the others go to all workers.
+   * Returns the worker with the fewest open connections among the first that are not stuck, or among all if all are
+   * stuck. Only plain connections can move when the load grows, so the others go to all workers.
    */
   private choose(port: PortKind): number {
     const awake = this.awake();

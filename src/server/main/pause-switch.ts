@@ -1,6 +1,6 @@
 /**
- * CLIENT PAUSE, on the acceptor. A pause begins under the latches of all shards, and is answered when it is in force everywhere
- * (rule "decide under the latch"). As in Redis, the longest end and the stricter mode win.
+ * CLIENT PAUSE, on the acceptor. A pause begins under the latches of all shards, and is answered when it is in force
+ * everywhere (rule "decide under the latch"). As in Redis, the longest end and the stricter mode win.
  *
  * Invariant 1: requests are carried out one after the other, in order.
  * Invariant 2: the end of a pause only lets commands run, so it needs no latch.
@@ -32,13 +32,19 @@ export class ClientPause {
     this.host = host;
   }
 
-  /** Pauses all commands, or only writes, until monotonic ms `endMs`; 0 ends the pause. Resolves when that is in force on all threads. */
+  /**
+   * Pauses all commands, or only writes, until monotonic ms `endMs`; 0 ends the pause. Resolves when that is in force
+   * on all threads.
+   */
   request(endMs: number, all: boolean): Promise<void> {
     this.queue = this.queue.then(() => (endMs === 0 ? this.end() : this.begin(endMs, all)));
     return this.queue;
   }
 
-  /** True while a MIGRATE is under way. It deletes its keys even while writes are held (rule "a move ends before its master"). */
+  /**
+   * True while a MIGRATE is under way. It deletes its keys even while writes are held
+   * (rule "a move ends before its master").
+   */
   get isMovingKeys(): boolean {
     return this.access.headers.some(({ i32 }) => (Atomics.load(i32, SHARD.interest) & INTEREST.locks) !== 0);
   }

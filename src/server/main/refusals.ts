@@ -1,9 +1,10 @@
 /**
- * Tells the connections that the server does not serve why, on the acceptor. Some must be heard first: they need a TLS handshake, or may be
- * a probe that asks whether the process lives.
+ * Tells the connections that the server does not serve why, on the acceptor. Some must be heard first: they need a TLS
+ * handshake, or may be a probe that asks whether the process lives.
  *
  * Invariant 1: at most MAX_REFUSED of them are open, so no crowd uses up the file descriptors.
- * Invariant 2: a crowd pushes out its own connections, and not a probe that differs from it in address, in port, or by having spoken.
+ * Invariant 2: a crowd pushes out its own connections, and not a probe that differs from it in address, in port, or by
+ *              having spoken.
  */
 import type { Socket } from 'node:net';
 import { allPorts, FEATURE_PORTS, type PortKind } from '../../config/listeners.ts';
@@ -37,7 +38,8 @@ export class Refusals {
   refuse(socket: Socket, port: PortKind, reply: string): void {
     const { settings, handshakes } = this.deps;
     if (port === 'tcp') return closeWith(socket, reply);
-    // Excess clients get no TLS handshake, which would be more work than serving them. The alert shows `skein health` that the server lives.
+    // Excess clients get no TLS handshake, which would be more work than serving them. The alert shows `skein health`
+    // that the server lives.
     if (port === 'tls' && reply === TOO_MANY) return closeWith(socket, TLS_ALERT);
     this.keep(socket, port);
     const answer = FEATURE_PORTS.find(({ name }) => name === port)?.refuse ?? closeWith;

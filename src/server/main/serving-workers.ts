@@ -1,15 +1,18 @@
 /**
- * How many workers serve connections. A worker with few ready sockets sleeps and wakes for each command, which costs more than the command.
- * So connections stay together until their workers are busy.
+ * How many workers serve connections. A worker with few ready sockets sleeps and wakes for each command, which costs
+ * more than the command. So connections stay together until their workers are busy.
  *
- * The number grows quickly and as far as the caller and the cores allow, because a saturated worker does not show how much load waits. It falls slowly.
+ * The number grows quickly and as far as the caller and the cores allow, because a saturated worker does not show how
+ * much load waits. It falls slowly.
  */
 
 /** The mean busy share of the serving workers above which more of them serve. */
 const BUSY = 0.8;
 /** The busy share that each of fewer workers may get. The distance from BUSY keeps the number steady. */
 const RELAXED = 0.6;
-/** Another worker needs this much of a core, and keeps serving with this much. With less, it and the clients take turns. */
+/**
+ * Another worker needs this much of a core, and keeps serving with this much. With less, it and the clients take turns.
+ */
 const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.55;
 const ROUNDS_TO_GROW = 2;

@@ -33,7 +33,10 @@ import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
 const JOURNAL_STOP_MS = 60_000;
-/** The terminal sends Ctrl-C to the server and to `npm start`, which passes it on: a second signal so soon after the first is ignored. */
+/**
+ * The terminal sends Ctrl-C to the server and to `npm start`, which passes it on: a second signal so soon after the
+ * first is ignored.
+ */
 const HAS_ECHO = process.env['npm_lifecycle_event'] === 'start';
 const ECHO_MS = 1000;
 
@@ -141,7 +144,10 @@ export class Shutdown {
     host.watch(this.request({ save, now: has('now'), force: has('force') }, () => {}));
   }
 
-  /** Runs a clean shutdown. `refuse` gets an error reply if that is not possible; otherwise the client sees its connection close. */
+  /**
+   * Runs a clean shutdown. `refuse` gets an error reply if that is not possible; otherwise the client sees its
+   * connection close.
+   */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
     const { log, access, supervisor, hooks } = this.deps;
     if (this.isLoading) return this.leaveWhileLoading();
@@ -206,7 +212,9 @@ export class Shutdown {
     for (const refuse of this.refusals.splice(0)) refuse(REFUSED);
   }
 
-  /** Waits until every worker has sent the replies for blocked clients of other workers. Only then may a worker stop. */
+  /**
+   * Waits until every worker has sent the replies for blocked clients of other workers. Only then may a worker stop.
+   */
   private async quiesce(): Promise<void> {
     const { supervisor } = this.deps;
     const quiet = supervisor.nextOfAll('quiet');
@@ -215,7 +223,8 @@ export class Shutdown {
   }
 
   /**
-   * Takes the final snapshot if it was asked for, or if there are save points and no journal. Returns false if it failed and the server must go on.
+   * Takes the final snapshot if it was asked for, or if there are save points and no journal. Returns false if it
+   * failed and the server must go on.
    */
   private async saved(request: ShutdownRequest): Promise<boolean> {
     const { settings, access, log, save } = this.deps;
@@ -261,7 +270,10 @@ export class Shutdown {
     return control.stopped() && control.state === 0;
   }
 
-  /** Exits during a load. At the start there is nothing to write. Before DEBUG RELOAD everything was written, but perhaps not synced. */
+  /**
+   * Exits during a load. At the start there is nothing to write. Before DEBUG RELOAD everything was written, but
+   * perhaps not synced.
+   */
   private async leaveWhileLoading(): Promise<void> {
     if (this.begun) return;
     this.begun = true;
@@ -319,7 +331,10 @@ export class Shutdown {
     );
   }
 
-  /** Handles SIGABRT: reports and writes the journals. The process then aborts, so that the system can write a core dump. */
+  /**
+   * Handles SIGABRT: reports and writes the journals. The process then aborts, so that the system can write a core
+   * dump.
+   */
   private onAbort(): void {
     this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));
     writeOutJournals(this.deps.journal);

@@ -29,7 +29,10 @@ const SOURCES: SettingsSources = {
   cwd: process.cwd(),
 };
 
-/** Returns the settings, or null if the command line asked for information, which has been printed. Bad settings end the process. */
+/**
+ * Returns the settings, or null if the command line asked for information, which has been printed. Bad settings end the
+ * process.
+ */
 export function prepareStart(args: readonly string[], commands: CommandTable): LoadedSettings | null {
   const wanted = informationWanted(args);
   if (wanted === 'version')

@@ -122,7 +122,10 @@ export class Startup {
     this.end(text);
   }
 
-  /** Ends the server because a port is taken. It omits the first line of a start, which would look as if the server were up. */
+  /**
+   * Ends the server because a port is taken. It omits the first line of a start, which would look as if the server were
+   * up.
+   */
   fatalPort(text: string): never {
     this.end(text);
   }
@@ -135,7 +138,10 @@ export class Startup {
   }
 }
 
-/** Says what to type when `port` is taken. npm keeps the options before `--` for itself, so under `npm start` this is the whole command. */
+/**
+ * Says what to type when `port` is taken. npm keeps the options before `--` for itself, so under `npm start` this is
+ * the whole command.
+ */
 export function portAdvice(port: number): string {
   const { npm_lifecycle_event: script, npm_package_name: name } = process.env;
   if (script !== 'start' || name !== 'skein-server') return 'Choose another port with --port.';

@@ -1,6 +1,6 @@
 /**
- * How many workers to keep in service. A thread takes about 30 MB, and its start takes CPU and loses the compiled code of its predecessor.
- * So the number rises at once, and falls only to the most that was needed during a whole period.
+ * How many workers to keep in service. A thread takes about 30 MB, and its start takes CPU and loses the compiled code
+ * of its predecessor. So the number rises at once, and falls only to the most that was needed during a whole period.
  */
 export class WorkerDemand {
   count = 1;

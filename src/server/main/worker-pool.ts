@@ -1,5 +1,6 @@
 /**
- * Starts and ends worker threads as the load needs them and the settings allow. It runs on the acceptor. See docs/internals/worker-pool.md.
+ * Starts and ends worker threads as the load needs them and the settings allow. It runs on the acceptor. See
+ * docs/internals/worker-pool.md.
  *
  * Invariant 1: one change runs at a time, so a thread that is about to end does not return to service.
  * Invariant 2: all workers have their rings to a new worker before it starts.
@@ -29,7 +30,9 @@ export class WorkerPool {
   private readonly sockets: SocketPassage;
   private readonly connectionsOf: (worker: number) => number;
   private common: CommonStart | null = null;
-  /** The rings between all workers that ever ran. A thread that gets the number of an ended one takes over its rings. */
+  /**
+   * The rings between all workers that ever ran. A thread that gets the number of an ended one takes over its rings.
+   */
   private rings: Rings = [];
   private lastChange: Promise<unknown> = Promise.resolve();
   private changes = 0;
@@ -57,7 +60,10 @@ export class WorkerPool {
     return workerRange(this.acceptor.settings, this.acceptor.memory.shared.maxWorkers);
   }
 
-  /** Returns null when the workers in service are as many as the settings allow, or why they are not. It does not wait for threads to end. */
+  /**
+   * Returns null when the workers in service are as many as the settings allow, or why they are not. It does not wait
+   * for threads to end.
+   */
   follow(): Promise<string | null> {
     const { min, max } = this.range;
     const { owners } = this.acceptor.access;
@@ -76,7 +82,10 @@ export class WorkerPool {
     return wanted > inService;
   }
 
-  /** Starts workers to share the loading of files with this many bytes. If they cannot start, those in service load everything. */
+  /**
+   * Starts workers to share the loading of files with this many bytes. If they cannot start, those in service load
+   * everything.
+   */
   async prepareLoad(bytes: () => number): Promise<void> {
     const { owners } = this.acceptor.access;
     const useful = Math.min(this.range.max, owners.ofShard.length);
@@ -86,8 +95,8 @@ export class WorkerPool {
   }
 
   /**
-   * Follows the load and the settings, and ends surplus threads. Called ten times a second. This also covers a CONFIG SET inside EXEC, which
-   * cannot wait for the acceptor.
+   * Follows the load and the settings, and ends surplus threads. Called ten times a second. This also covers a CONFIG
+   * SET inside EXEC, which cannot wait for the acceptor.
    */
   tick(): void {
     const { host, access, shutdown, router } = this.acceptor;

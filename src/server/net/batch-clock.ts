@@ -1,6 +1,7 @@
 /**
- * The time at which batches begin. Reading the clocks and looking for new settings costs as much as a short command, so the batches of a
- * turn share one reading. No client can tell, because all their input had arrived before it (rule "time per shard").
+ * The time at which batches begin. Reading the clocks and looking for new settings costs as much as a short command, so
+ * the batches of a turn share one reading. No client can tell, because all their input had arrived before it
+ * (rule "time per shard").
  */
 
 /** A reading serves the batches that begin within this time. */

@@ -25,7 +25,9 @@ export class ClientMemory {
     this.enforce(nowMs);
   }
 
-  /** Closes the largest connections if the total is over the limit. Call it after the memory of a connection has grown. */
+  /**
+   * Closes the largest connections if the total is over the limit. Call it after the memory of a connection has grown.
+   */
   enforce(nowMs: number): void {
     if (this.maxBytes === 0) return;
     if (nowMs < this.nextMs || this.records.totalBytes() <= this.maxBytes) return;

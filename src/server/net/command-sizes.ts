@@ -3,8 +3,8 @@ import type { Session } from '../../engine/api/session/session.ts';
 import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 
 /**
- * Notes the size of the first command that was read from `pos` on, and cuts the pipeline so that the others are read again. Called if one
- * of the commands may be large enough for COMMANDLOG, or if HOTKEYS wants to see them all.
+ * Notes the size of the first command that was read from `pos` on, and cuts the pipeline so that the others are read
+ * again. Called if one of the commands may be large enough for COMMANDLOG, or if HOTKEYS wants to see them all.
  */
 export function recordRequest(session: Session, pipeline: PipelineReader, pos: number): void {
   const { sizeLogs, hotKeys } = session.server;

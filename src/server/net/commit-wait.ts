@@ -1,6 +1,6 @@
 /**
- * Decides when a held output may be sent. An output waits for *positions*: pairs of a shard and a position in its journal. An
- * implementation may add pairs of its own (*tickets*), with a negative number instead of the shard.
+ * Decides when a held output may be sent. An output waits for *positions*: pairs of a shard and a position in its
+ * journal. An implementation may add pairs of its own (*tickets*), with a negative number instead of the shard.
  */
 
 import type { Journal } from '../../storage/journal/journal.ts';
@@ -9,7 +9,10 @@ import type { HeldOutput } from './outbox.ts';
 export interface CommitWait {
   /** While outputs come within this time of each other, a commit waits for the next one. The worker spins meanwhile. */
   readonly quietMs: number;
-  /** Called at the end of a batch. Returns `positions`, or a copy extended by whatever else the batch's replies wait for. */
+  /**
+   * Called at the end of a batch. Returns `positions`, or a copy extended by whatever else the batch's replies wait
+   * for.
+   */
   withTickets(positions: number[]): number[];
   /** Called once for all batches of an event loop iteration, before the journals are written. */
   announceTickets(): void;

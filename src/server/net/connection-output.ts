@@ -74,7 +74,10 @@ export class ConnectionOutput implements OutputSink {
     return this.bytes > this.owedBytes || this.owedBytes >= MIN_SHOWN_BYTES || this.heldOutputs.length > 0;
   }
 
-  /** True if so much is unsent that the client's commands should wait: PAUSE_BYTES in all, or more than a batch that it has not read. */
+  /**
+   * True if so much is unsent that the client's commands should wait: PAUSE_BYTES in all, or more than a batch that it
+   * has not read.
+   */
   get isBackedUp(): boolean {
     if (this.bytes > PAUSE_BYTES) return true;
     // The output of a replica is the stream, which does not shrink if its acknowledgements wait.

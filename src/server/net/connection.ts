@@ -6,19 +6,22 @@
  *                      ▼         ▼                         ▼
  *                  UnparsedInput: partial frame, or commands that must wait ──► resume ──► run
  *
- * Input is parsed in the worker's read buffer. Only what cannot run yet is copied (rule "waiting clients own their input").
+ * Input is parsed in the worker's read buffer. Only what cannot run yet is copied
+ * (rule "waiting clients own their input").
  *
- * A batch ends after `limits.batchBytes` of replies or BATCH_MS, and continues in a later event loop iteration. No command runs while one is
- * parked, or while the client is throttled because it has much unsent output (`isPaused`).
+ * A batch ends after `limits.batchBytes` of replies or BATCH_MS, and continues in a later event loop iteration. No
+ * command runs while one is parked, or while the client is throttled because it has much unsent output (`isPaused`).
  *
- * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input whenever the client may
- * have to finish sending first (`acceptsInput`), up to client-query-buffer-limit.
+ * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input
+ * whenever the client may have to finish sending first (`acceptsInput`), up to client-query-buffer-limit.
  *
- * A connection that is to move to another worker pauses as soon as it is neutral, and leaves when its output has left (`isLeaving`).
+ * A connection that is to move to another worker pauses as soon as it is neutral, and leaves when its output has left
+ * (`isLeaving`).
  *
- * Invariant 1: once the output is backed up, commands add no more of it than there is unparsed input, plus a batch and one reply.
- * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output that leaves the
- *   outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
+ * Invariant 1: once the output is backed up, commands add no more of it than there is unparsed input, plus a batch and
+ *              one reply.
+ * Invariant 2: something always resumes a paused connection: the reply of the parked command, more input, or output
+ *              that leaves the outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
  */
 
 import type { Peer, Session } from '../../engine/api/session/session.ts';
@@ -45,7 +48,9 @@ const STAYS = -2;
 
 const NO_ARGS = new Args(0);
 
-/** Serves one client on a worker: runs the commands from its socket in order, and enforces its input and output limits. */
+/**
+ * Serves one client on a worker: runs the commands from its socket in order, and enforces its input and output limits.
+ */
 export class Connection implements Peer, OutputOwner {
   readonly session: Session;
   private readonly socket: ClientSocket | LocalSocket;
@@ -139,9 +144,9 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * True while commands wait because much output is unsent. They run nevertheless if the client does not read and has sent more than this
-   * output: then their replies take no more memory than their input would. The input may use half of client-query-buffer-limit for this;
-   * the other half is for a frame that is not complete.
+   * True while commands wait because much output is unsent. They run nevertheless if the client does not read and has
+   * sent more than this output: then their replies take no more memory than their input would. The input may use half
+   * of client-query-buffer-limit for this; the other half is for a frame that is not complete.
    */
   private get isThrottled(): boolean {
     if (!this.draining) return false;
@@ -150,10 +155,10 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * True if the socket should be read, even if no command can run. That is necessary where the client may have to send more before anything
-   * else happens: while it does not read its output, and while its command blocks, because another connection of the same program may have
-   * to unblock it. Also, a blocked client that disconnects must be noticed, or it would be served an element that is then lost. All other
-   * pauses end by themselves.
+   * True if the socket should be read, even if no command can run. That is necessary where the client may have to send
+   * more before anything else happens: while it does not read its output, and while its command blocks, because another
+   * connection of the same program may have to unblock it. Also, a blocked client that disconnects must be noticed, or
+   * it would be served an element that is then lost. All other pauses end by themselves.
    */
   private get acceptsInput(): boolean {
     if (this.ending || this.closed) return false;
@@ -223,7 +228,10 @@ export class Connection implements Peer, OutputOwner {
     thread.dispatcher.publish();
   }
 
-  /** The hot loop: parses and dispatches until the input is used up or the batch must end. Returns where the rest begins. */
+  /**
+   * The hot loop: parses and dispatches until the input is used up or the batch must end. Returns where the rest
+   * begins.
+   */
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
@@ -306,7 +314,9 @@ export class Connection implements Peer, OutputOwner {
     return batchClock.uptimeMs;
   }
 
-  /** Ends a timed segment (see CommandTiming). `hasArgs` says whether the arguments of the last command are still valid. */
+  /**
+   * Ends a timed segment (see CommandTiming). `hasArgs` says whether the arguments of the last command are still valid.
+   */
   private closeSegment(hasArgs: boolean): number {
     const { thread, session } = this;
     const command = hasArgs ? session.lastCommand : -1;
@@ -324,8 +334,8 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * Called while a slow script of another client runs on this thread: reads the socket, and sends the replies at once. A command that has
-   * to wait for the end of the script is kept, with all input after it.
+   * Called while a slow script of another client runs on this thread: reads the socket, and sends the replies at once.
+   * A command that has to wait for the end of the script is kept, with all input after it.
    */
   serveInScript(buf: Buffer, args: Args): void {
     const { session, thread, output, socket } = this;
@@ -466,7 +476,8 @@ export class Connection implements Peer, OutputOwner {
 
   flushPushes(): void {
     const { pushes } = this.output;
-    // The pending reply may contain the old value of an invalidated key, so it leaves first (rule "durable before visible").
+    // The pending reply may contain the old value of an invalidated key, so it leaves first
+    // (rule "durable before visible").
     if (this.session.parked && !this.session.waitsUnserved) return pushes.copyShared();
     const { shared, sharedStart, bytes } = pushes;
     if (this.closed || bytes === 0) return;
@@ -488,8 +499,9 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * Client-side caching: puts the latest invalidations after the last reply. So they leave with the first reply that can show the change,
-   * no matter which client made it. Before the reply, they might overtake a value that the same command has read.
+   * Client-side caching: puts the latest invalidations after the last reply. So they leave with the first reply that
+   * can show the change, no matter which client made it. Before the reply, they might overtake a value that the same
+   * command has read.
    */
   private takeInvalidations(): void {
     this.thread.pushes.gather();
@@ -542,7 +554,10 @@ export class Connection implements Peer, OutputOwner {
     this.thread.host.soon(this.resumeNextIteration);
   }
 
-  /** An immediate that is set while sockets are read runs before the other sockets are read. So this waits for a second one. */
+  /**
+   * An immediate that is set while sockets are read runs before the other sockets are read. So this waits for a second
+   * one.
+   */
   private readonly resumeNextIteration = (): void => {
     this.thread.host.soon(this.resumeNow);
   };
@@ -572,8 +587,8 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * True if the move waits only for replies to leave the outbox. A client that does not read them may have to send more first, so its
-   * connection does not pause.
+   * True if the move waits only for replies to leave the outbox. A client that does not read them may have to send more
+   * first, so its connection does not pause.
    */
   private get isLeaving(): boolean {
     if (this.destination === STAYS || !this.session.isNeutral) return false;
@@ -678,7 +693,10 @@ export class Connection implements Peer, OutputOwner {
     this.close();
   }
 
-  /** Closes an idle or slow client, and updates CLIENT LIST. Called periodically. `timeoutSeconds` is the setting `timeout`. */
+  /**
+   * Closes an idle or slow client, and updates CLIENT LIST. Called periodically. `timeoutSeconds` is the setting
+   * `timeout`.
+   */
   sweep(nowMs: number, timeoutSeconds: number): void {
     const { session, output } = this;
     output.sweep();

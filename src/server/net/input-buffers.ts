@@ -1,6 +1,6 @@
 /**
- * Buffers for unparsed input, which all connections of a worker reuse. A client that sends a long pipeline or long values leaves something
- * over with every read, and V8 lets 64 MB of such buffers pile up before it frees any.
+ * Buffers for unparsed input, which all connections of a worker reuse. A client that sends a long pipeline or long
+ * values leaves something over with every read, and V8 lets 64 MB of such buffers pile up before it frees any.
  */
 import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
 
@@ -12,7 +12,9 @@ const LONG_FROM_BYTES = 8 * 1024;
 const MAX_REUSED_BYTES = 4 * 2 ** 20;
 const MAX_SPARE_BYTES = 2 * MAX_REUSED_BYTES;
 
-/** Rounds a size above SHORT_BYTES up to one of four steps per doubling, so that frames of similar sizes share buffers. */
+/**
+ * Rounds a size above SHORT_BYTES up to one of four steps per doubling, so that frames of similar sizes share buffers.
+ */
 function capacityFor(bytes: number): number {
   const step = 1 << (29 - Math.clz32(bytes - 1));
   return Math.ceil(bytes / step) * step;
@@ -32,7 +34,10 @@ export class InputBuffers {
     this.onLasting = onLasting;
   }
 
-  /** Returns a buffer of at least `bytes` bytes. `isBrief` means that it will be released soon, so it may be much longer than necessary. */
+  /**
+   * Returns a buffer of at least `bytes` bytes. `isBrief` means that it will be released soon, so it may be much longer
+   * than necessary.
+   */
   take(bytes: number, isBrief: boolean): Buffer {
     if (bytes <= SHORT_BYTES) {
       const { short } = this;

@@ -19,12 +19,18 @@ export function uringError(): string | null {
   }
 }
 
-/** Returns true if `io-backend auto` should try io_uring. Where Node.js or the system lack it, that is not worth a line in the log. */
+/**
+ * Returns true if `io-backend auto` should try io_uring. Where Node.js or the system lack it, that is not worth a line
+ * in the log.
+ */
 export function mayHaveUring(): boolean {
   return process.platform === 'linux' && isBuiltin('node:ffi');
 }
 
-/** Creates the transport of a worker. If this worker cannot have the io_uring that the process has, it tells `warn` and does without. */
+/**
+ * Creates the transport of a worker. If this worker cannot have the io_uring that the process has, it tells `warn` and
+ * does without.
+ */
 export function createTransport(
   host: Host,
   { usesUring, staticReader }: { usesUring: boolean; staticReader: boolean },

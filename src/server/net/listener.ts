@@ -1,6 +1,6 @@
 /**
- * Listening sockets: TCP on the acceptor, the Unix socket on a worker. All are `exclusive`: otherwise the workers of node:cluster would share
- * one socket, also for port 0, and a client would reach any of their servers.
+ * Listening sockets: TCP on the acceptor, the Unix socket on a worker. All are `exclusive`: otherwise the workers of
+ * node:cluster would share one socket, also for port 0, and a client would reach any of their servers.
  */
 import { chmodSync, chownSync, readFileSync } from 'node:fs';
 import net from 'node:net';
@@ -103,7 +103,10 @@ function listen(server: net.Server, begin: () => void, warn: Warn): Promise<void
 
 const ACCEPT_ERRORS_EVERY_MS = 1000;
 
-/** Logs at most one error a second. The socket continues to listen after an error, for instance when no file descriptors are left. */
+/**
+ * Logs at most one error a second. The socket continues to listen after an error, for instance when no file descriptors
+ * are left.
+ */
 function logAcceptErrors(server: net.Server, warn: Warn): void {
   let nextMs = 0;
   server.on('error', (error) => {
@@ -114,7 +117,10 @@ function logAcceptErrors(server: net.Server, warn: Warn): void {
   });
 }
 
-/** Returns the number of a group. Node.js has no call for that, and a process with this much address space cannot start a program that has. */
+/**
+ * Returns the number of a group. Node.js has no call for that, and a process with this much address space cannot start
+ * a program that has.
+ */
 function groupNumber(group: string): number {
   if (/^\d+$/.test(group)) return Number(group);
   const lines = readFileSync('/etc/group', 'utf8').split('\n');

@@ -41,7 +41,10 @@ export class LoadMeter {
     traffic.busyMs += ms + SOCKET_MS;
   }
 
-  /** Adds the work of the event loop since the last call to the counters. A wait inside the transport ends a cycle, as one in the loop does. */
+  /**
+   * Adds the work of the event loop since the last call to the counters. A wait inside the transport ends a cycle, as
+   * one in the loop does.
+   */
   countLoop(): void {
     const { counters, counted, transport } = this;
     // Bun does not count the cycles of its loop.

@@ -1,8 +1,14 @@
-/** What stands for a client's socket where the client is this process itself: the port of a feature, or the program around an embedded server. */
+/**
+ * What stands for a client's socket where the client is this process itself: the port of a feature, or the program
+ * around an embedded server.
+ */
 import type { Session } from '../../engine/api/session/session.ts';
 
 export interface ReplySink {
-  /** Receives buf[start, end), which are whole replies. Returns true if it is done with the bytes, or false if it keeps them until `taken`. */
+  /**
+   * Receives buf[start, end), which are whole replies. Returns true if it is done with the bytes, or false if it keeps
+   * them until `taken`.
+   */
   onReplies(buf: Buffer, start: number, end: number): boolean;
   /** Called when the server has closed the connection. No more replies will come. */
   onClosed(): void;

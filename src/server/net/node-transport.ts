@@ -4,10 +4,11 @@
  *   read of a socket ──► short: copied, waits for the others ──► turn, after all reads of the iteration ──► tasks: replies leave
  *                    └─► long: runs at once, after those that wait
  *
- * The commands of a turn run without a system call between them, and their keys are prefetched together. A lone client has nobody to wait
- * for, so its turn runs inside its read.
+ * The commands of a turn run without a system call between them, and their keys are prefetched together. A lone client
+ * has nobody to wait for, so its turn runs inside its read.
  *
- * Invariant: a socket has at most one waiting read, and its later bytes, its end and its close reach the sink after that read.
+ * Invariant: a socket has at most one waiting read, and its later bytes, its end and its close reach the sink after
+ * that read.
  */
 import type { Socket } from 'node:net';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';

@@ -8,10 +8,11 @@
  *                                              ▼              │
  *                                   held copy, until its journal positions are durable ──► release
  *
- * An *output* is the bytes of one batch of one connection. It is *staged* while it waits as a range of the reply buffer, and *held* once it
- * has been copied out to wait for a commit. To *drain* a journal is to write its published bytes to its file. A range stays staged until
- * the event loop has served all clients that sent something, and until the journal bytes that the batch made or saw are in their files
- * (rule "written before the reply"). Sending all ranges together wakes a client process with many connections once, not once per write.
+ * An *output* is the bytes of one batch of one connection. It is *staged* while it waits as a range of the reply
+ * buffer, and *held* once it has been copied out to wait for a commit. To *drain* a journal is to write its published
+ * bytes to its file. A range stays staged until the event loop has served all clients that sent something, and until
+ * the journal bytes that the batch made or saw are in their files (rule "written before the reply"). Sending all ranges
+ * together wakes a client process with many connections once, not once per write.
  *
  * Replies do not wait for a broken disk: see `mayLeave` and `answerUnsaved`.
  *
@@ -40,7 +41,10 @@ export interface OutputSink {
   readonly closed: boolean;
   /** Closes the connection now, without sending the rest of its output. */
   close(): void;
-  /** Called after staged or held outputs have been sent, or staged ones have become held. Must not write into the reply buffer. */
+  /**
+   * Called after staged or held outputs have been sent, or staged ones have become held. Must not write into the reply
+   * buffer.
+   */
   released(): void;
 }
 
@@ -50,7 +54,10 @@ export interface HeldOutput {
   positions: number[];
   /** True if the batch changed data. */
   wrote: boolean;
-  /** The offset at which the bytes began in the reply buffer. `written` says which replies acknowledge a change (see WrittenReplies). */
+  /**
+   * The offset at which the bytes began in the reply buffer. `written` says which replies acknowledge a change (see
+   * WrittenReplies).
+   */
   start: number;
   written: Int32Array;
   /** The batch's entries in the ReplyLedger, or none if there is no ledger. */
@@ -70,7 +77,10 @@ export interface Durability {
   syncFailed(): boolean;
   /** Returns true if the shard has `appendfsync always`. */
   isAlways(shard: number): boolean;
-  /** Has this worker woken once when the durable positions of these shards have moved (rule "register, then check again"). */
+  /**
+   * Has this worker woken once when the durable positions of these shards have moved
+   * (rule "register, then check again").
+   */
   awaitDurable(positions: readonly number[]): void;
   /** Syncs on this thread, if that is fast and no other thread does it. */
   syncHere(): void;
@@ -103,12 +113,17 @@ interface Staged {
 
 const NO_POSITIONS: number[] = [];
 const NO_LEDGER_ENTRIES: readonly number[] = [];
-/** Outputs of this size or more are sent at once if nothing holds them back, because copying costs more than a wake-up. */
+/**
+ * Outputs of this size or more are sent at once if nothing holds them back, because copying costs more than a wake-up.
+ */
 const LONG_OUTPUT_BYTES = 32 * 1024;
 /** Staged outputs are sent early beyond this size, because more would not fit into the processor's caches. */
 const MAX_STAGED_BYTES = 128 * 1024;
 
-/** Collects the output of a worker's connections, and sends it once the changes that it shows are written or durable, as the policies require. */
+/**
+ * Collects the output of a worker's connections, and sends it once the changes that it shows are written or durable, as
+ * the policies require.
+ */
 export class Outbox {
   private readonly deps: OutboxDeps;
   private readonly reply: ReplyWriter;
@@ -132,12 +147,17 @@ export class Outbox {
   private drainsNeeded = 0;
   /** True if some staged range must be durable before it is sent. */
   private waitingStaged = false;
-  /** The position per shard that must be in the file while another thread writes the journal, or -1 if it has not been read yet. */
+  /**
+   * The position per shard that must be in the file while another thread writes the journal, or -1 if it has not been
+   * read yet.
+   */
   private readonly drainTo: Float64Array;
   /** Connections with held outputs. */
   private readonly holders = new Set<OutputSink>();
   private releaseScheduled = false;
-  /** True while pushes are being staged that must overtake the last staged range, which therefore cannot be sent yet. */
+  /**
+   * True while pushes are being staged that must overtake the last staged range, which therefore cannot be sent yet.
+   */
   private isOvertaken = false;
   /** An optional wrapper that times the drains of `flush`, for LATENCY. */
   watchDrain: ((drain: () => number) => number) | null = null;
@@ -158,8 +178,9 @@ export class Outbox {
   /**
    * Ends a connection's batch, whose output begins at `start` of the reply buffer.
    *
-   * `isLate` means that the client has waited since an earlier event loop iteration, so its output is sent before the others. Otherwise a
-   * BLPOP would get its element after the reply to the push. Any `pushes` are sent before this output.
+   * `isLate` means that the client has waited since an earlier event loop iteration, so its output is sent before the
+   * others. Otherwise a BLPOP would get its element after the reply to the push. Any `pushes` are sent before this
+   * output.
    */
   endBatch(sink: OutputSink, start: number, isLate = false, pushes: WaitingPushes | null = null): void {
     const { batch } = this;
@@ -197,8 +218,8 @@ export class Outbox {
   }
 
   /**
-   * Stages a range of pushes that other connections get too. The shared bytes are copied into the reply buffer only once. They show no
-   * effect of a command, so they wait for no journal. The last batch must have ended.
+   * Stages a range of pushes that other connections get too. The shared bytes are copied into the reply buffer only
+   * once. They show no effect of a command, so they wait for no journal. The last batch must have ended.
    */
   endShared(sink: OutputSink, pushes: SharedPushes, start: number, end: number): void {
     const { reply } = this;
@@ -211,7 +232,10 @@ export class Outbox {
     this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_POSITIONS, false, 0, false, NO_LEDGER_ENTRIES);
   }
 
-  /** Notes which journals must be drained for the batch, and clears the batch. Returns the positions that must be durable. */
+  /**
+   * Notes which journals must be drained for the batch, and clears the batch. Returns the positions that must be
+   * durable.
+   */
   private checkTouched(sink: OutputSink): number[] {
     const { batch } = this;
     this.deps.ctx.refreshRules();
@@ -328,7 +352,10 @@ export class Outbox {
     for (let i = 0; i < this.stagedCount; i++) if (!this.sendCopy(this.staged[i])) return;
   }
 
-  /** Sends a copy of a staged output and empties its range. Returns false if it has to wait, in which case the later ones must wait too. */
+  /**
+   * Sends a copy of a staged output and empties its range. Returns false if it has to wait, in which case the later
+   * ones must wait too.
+   */
   private sendCopy(one: Staged): boolean {
     const { sink, start, end, positions, wrote } = one;
     if (start === end) return true;
@@ -371,8 +398,8 @@ export class Outbox {
   }
 
   /**
-   * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing. Returns -1 if all are
-   * written, or if the disk is broken, which `mayLeave` takes into account.
+   * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing. Returns
+   * -1 if all are written, or if the disk is broken, which `mayLeave` takes into account.
    */
   private readonly drain = (): number => {
     let busy = -1;
@@ -388,7 +415,10 @@ export class Outbox {
     return busy;
   };
 
-  /** Returns true if another thread has written all that the journal held at the first call. A busy journal might never become empty. */
+  /**
+   * Returns true if another thread has written all that the journal held at the first call. A busy journal might never
+   * become empty.
+   */
   private isWritten(journal: Journal, shard: number): boolean {
     if (this.drainTo[shard] < 0) this.drainTo[shard] = journal.head();
     return journal.written() >= this.drainTo[shard];
@@ -405,8 +435,8 @@ export class Outbox {
   // ---- durability
 
   /**
-   * Returns true if an output may be sent unchanged. While the disk is broken, replies to reads are sent under every policy, and replies to
-   * writes only if the files have all records of all shards (rule "written before the reply").
+   * Returns true if an output may be sent unchanged. While the disk is broken, replies to reads are sent under every
+   * policy, and replies to writes only if the files have all records of all shards (rule "written before the reply").
    */
   private mayLeave(wrote: boolean, positions: number[]): boolean {
     if (!this.durability.diskBroken()) return this.commitWait.areMet(positions);
@@ -473,8 +503,9 @@ export class Outbox {
   }
 
   /**
-   * Handles a broken disk: replaces each reply that acknowledges a change with an error, because its record is only in memory. After a
-   * failed sync nobody can ever know whether the records are on disk, so the connection is closed instead.
+   * Handles a broken disk: replaces each reply that acknowledges a change with an error, because its record is only in
+   * memory. After a failed sync nobody can ever know whether the records are on disk, so the connection is closed
+   * instead.
    */
   private answerUnsaved(): void {
     for (const sink of this.holders) {

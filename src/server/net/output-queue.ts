@@ -1,6 +1,6 @@
 /**
- * Output that waits for a socket. Short pieces are copied into chunks: with an object for each, a client that gets small pushes and does
- * not read would fill the JavaScript heap long before it reaches its output limit.
+ * Output that waits for a socket. Short pieces are copied into chunks: with an object for each, a client that gets
+ * small pushes and does not read would fill the JavaScript heap long before it reaches its output limit.
  */
 
 /** Longer pieces stay in the caller's buffer. */

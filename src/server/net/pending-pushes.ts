@@ -1,4 +1,7 @@
-/** Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared bytes. */
+/**
+ * Pushes to one connection that have not gone to the outbox yet: in a buffer of their own, or as a range of shared
+ * bytes.
+ */
 
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';

@@ -1,8 +1,8 @@
 /**
  * Makes accepted sockets read into the worker's one read buffer, which saves a buffer and an event per read.
  *
- * Node.js offers this (`onread`) only for sockets that it connects itself, so the handle is wrapped in a new socket. `readerWorks` tests at
- * start whether this version allows that; if not, plain `data` events are used.
+ * Node.js offers this (`onread`) only for sockets that it connects itself, so the handle is wrapped in a new socket.
+ * `readerWorks` tests at start whether this version allows that; if not, plain `data` events are used.
  */
 import { once } from 'node:events';
 import { readSync } from 'node:fs';
@@ -15,8 +15,8 @@ import { decryptInto, decryptNow } from './node-internals/tls-reading.ts';
 
 export interface ByteSink {
   /**
-   * Handles buf[start, end), and may write to buf[freeFrom, start). Returns false to stop reading until `resume`; bytes that are already
-   * received may still come.
+   * Handles buf[start, end), and may write to buf[freeFrom, start). Returns false to stop reading until `resume`; bytes
+   * that are already received may still come.
    */
   onBytes(buf: Buffer, start: number, end: number, freeFrom?: number): boolean;
   /** Sees bytes that `onBytes` will probably get in a moment, and changes nothing. */
@@ -47,8 +47,8 @@ export function isEncrypted(socket: net.Socket): boolean {
 }
 
 /**
- * Reads the bytes that have arrived, without the event loop. Returns their number; 0 also for errors and the end, which the event loop
- * reports.
+ * Reads the bytes that have arrived, without the event loop. Returns their number; 0 also for errors and the end, which
+ * the event loop reports.
  */
 export function readNow(socket: net.Socket, buf: Buffer): number {
   if (isEncrypted(socket)) return decryptNow(socket, buf);
@@ -67,8 +67,8 @@ function wrap(handle: object, buffer: Buffer, callback: (bytes: number, buf: Uin
 }
 
 /**
- * Starts to read a new, paused socket. `makeSink` gets the socket to write to, and returns the receiver of the bytes. If `readBuffer` is
- * null, plain `data` events are used.
+ * Starts to read a new, paused socket. `makeSink` gets the socket to write to, and returns the receiver of the bytes.
+ * If `readBuffer` is null, plain `data` events are used.
  */
 export function adoptSocket(
   host: Pick<Host, 'guard'>,
@@ -110,7 +110,9 @@ export function watchForClose(host: Pick<Host, 'guard'>, socket: net.Socket, sin
 const TRIAL_TIMEOUT_MS = 10_000;
 let outcome: Promise<boolean> | null = null;
 
-/** Tests over the loopback interface whether wrapped handles read into a static buffer; takes a few milliseconds, once. */
+/**
+ * Tests over the loopback interface whether wrapped handles read into a static buffer; takes a few milliseconds, once.
+ */
 export function readerWorks(): Promise<boolean> {
   // Bun and Deno imitate Node's handles. They accept a wrapped one, and may then never read from it.
   return (outcome ??= IS_NODE ? tryReader() : Promise.resolve(false));

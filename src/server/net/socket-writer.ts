@@ -1,6 +1,6 @@
 /**
- * Writes to one connection's socket. Node's stream layer costs about as much as the system call, so writes go directly to the handle
- * (write-requests.ts). The kernel nearly always takes a reply at once.
+ * Writes to one connection's socket. Node's stream layer costs about as much as the system call, so writes go directly
+ * to the handle (write-requests.ts). The kernel nearly always takes a reply at once.
  *
  * Invariant: bytes that the kernel did not take at once stay referenced by their request until it ends.
  */
@@ -18,7 +18,10 @@ import { OutputQueue } from './output-queue.ts';
 const CACHED_BYTES = 4096;
 const CACHED_BUFFER_BYTES = 4 * 2 ** 20;
 const CACHED_VIEWS = 256;
-/** With this many unfinished writes, further output waits in a queue. Each write keeps objects and a whole reply buffer alive. */
+/**
+ * With this many unfinished writes, further output waits in a queue. Each write keeps objects and a whole reply buffer
+ * alive.
+ */
 const MAX_UNFINISHED_WRITES = 16;
 const QUEUED_WRITE_BYTES = 256 * 1024;
 
@@ -28,7 +31,10 @@ const cached: (Buffer | null)[] = new Array(CACHED_VIEWS).fill(null);
 const cachedStarts = new Int32Array(CACHED_VIEWS);
 const cachedEnds = new Int32Array(CACHED_VIEWS);
 
-/** Returns a view of buf[start, end), cached if possible: the replies of many clients have the same lengths and offsets in every batch. */
+/**
+ * Returns a view of buf[start, end), cached if possible: the replies of many clients have the same lengths and offsets
+ * in every batch.
+ */
 export function viewOf(buf: Buffer, start: number, end: number): Buffer {
   if (end - start > CACHED_BYTES) return buf.subarray(start, end);
   if (buf !== cachedBuf) {
@@ -62,7 +68,10 @@ export class SocketWriter {
     this.handle = writeHandleOf(socket);
   }
 
-  /** The same as `pendingBytes`, without what the kernel has taken of an unfinished write. It is slower, because it calls native code. */
+  /**
+   * The same as `pendingBytes`, without what the kernel has taken of an unfinished write. It is slower, because it
+   * calls native code.
+   */
   get unsentBytes(): number {
     if (this.pendingBytes === 0 || this.handle === null) return this.pendingBytes;
     return this.handle.writeQueueSize + this.waiting.bytes;

@@ -1,13 +1,14 @@
 /**
- * Decides when a worker starts the sync that its replies wait for, and whether it may run it on its own thread. That is the fastest way for
- * writers, but the worker serves no client meanwhile. Nothing here decides whether a reply may leave.
+ * Decides when a worker starts the sync that its replies wait for, and whether it may run it on its own thread. That is
+ * the fastest way for writers, but the worker serves no client meanwhile. Nothing here decides whether a reply may
+ * leave.
  */
 
 /** This many outputs are enough for one sync. */
 const MAX_GATHERED = 64;
 /**
- * The number of event loop iterations for which a worker collects outputs before it syncs, found by measurement. Several workers that sync
- * collect for each other, so each needs fewer.
+ * The number of event loop iterations for which a worker collects outputs before it syncs, found by measurement.
+ * Several workers that sync collect for each other, so each needs fewer.
  */
 const GATHER_TURNS_ALONE = 8;
 const GATHER_TURNS = 2;
@@ -25,7 +26,10 @@ export interface SyncPacingDeps {
   uptimeMs: () => number;
 }
 
-/** Tells a worker's outbox whether to sync now, to gather more outputs first, or to leave the sync to the journal thread. */
+/**
+ * Tells a worker's outbox whether to sync now, to gather more outputs first, or to leave the sync to the journal
+ * thread.
+ */
 export class SyncPacing {
   private readonly deps: SyncPacingDeps;
   /** The number of staged outputs when the sync was last delayed, and how often it has been delayed. */
@@ -54,12 +58,17 @@ export class SyncPacing {
     this.syncsToLeave = SYNCS_AFTER_READ;
   }
 
-  /** Notes that the client's reply waits for a sync. A single client that reads and writes in turn gains nothing from the journal thread. */
+  /**
+   * Notes that the client's reply waits for a sync. A single client that reads and writes in turn gains nothing from
+   * the journal thread.
+   */
   recordWaiter(client: object): void {
     if (client === this.lastReader) this.syncsToLeave = 0;
   }
 
-  /** Returns true if the journal thread must run the sync that outputs are waiting for. Each call counts as one sync. */
+  /**
+   * Returns true if the journal thread must run the sync that outputs are waiting for. Each call counts as one sync.
+   */
   leavesSync(): boolean {
     if (this.syncsToLeave === 0) return false;
     this.syncsToLeave--;
@@ -68,8 +77,9 @@ export class SyncPacing {
   }
 
   /**
-   * Returns true if the sync should wait for another event loop iteration, because the last one has added outputs. A sync costs as much as
-   * a dozen commands. Without the delay, half of the clients would always wait for the sync of the other half. See CommitWait for `quietMs`.
+   * Returns true if the sync should wait for another event loop iteration, because the last one has added outputs. A
+   * sync costs as much as a dozen commands. Without the delay, half of the clients would always wait for the sync of
+   * the other half. See CommitWait for `quietMs`.
    */
   gathersMore(outputs: number, quietMs = 0): boolean {
     const { connections, syncsAlone } = this.deps;
@@ -87,7 +97,10 @@ export class SyncPacing {
     return false;
   }
 
-  /** Returns true while the clients of the last commit send again, one after the other. A crowd may double from one commit to the next. */
+  /**
+   * Returns true while the clients of the last commit send again, one after the other. A crowd may double from one
+   * commit to the next.
+   */
   private expectsMore(outputs: number, quietMs: number): boolean {
     if (this.lastOutputs < CROWD || outputs >= 2 * this.lastOutputs) return false;
     const nowMs = this.deps.uptimeMs();

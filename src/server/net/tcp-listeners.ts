@@ -1,6 +1,6 @@
 /**
- * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, and those of features. They follow the settings.
- * If the workers are nodes (NodePorts), their ports open and close together with `port` and `tls-port`.
+ * The TCP sockets on which the acceptor listens: for Redis clients, with TLS, and those of features. They follow the
+ * settings. If the workers are nodes (NodePorts), their ports open and close together with `port` and `tls-port`.
  */
 import type net from 'node:net';
 import { allPorts, type PortKind } from '../../config/listeners.ts';
@@ -89,8 +89,8 @@ export class TcpListeners {
   }
 
   /**
-   * Opens and closes sockets to match the settings. If a socket cannot be opened, restores the previous settings and sockets. Returns null,
-   * or the failure.
+   * Opens and closes sockets to match the settings. If a socket cannot be opened, restores the previous settings and
+   * sockets. Returns null, or the failure.
    */
   follow(): Promise<ListenFailure | null> {
     const result = this.last.then(() => this.followNow());
@@ -98,7 +98,10 @@ export class TcpListeners {
     return result;
   }
 
-  /** Publishes the topology after shards have changed owners. Unlike `follow` it ignores the settings, whose failure belongs to a CONFIG SET. */
+  /**
+   * Publishes the topology after shards have changed owners. Unlike `follow` it ignores the settings, whose failure
+   * belongs to a CONFIG SET.
+   */
   followOwners(): Promise<unknown> {
     return (this.last = this.last.then(() => this.publishNodes()));
   }

@@ -1,4 +1,7 @@
-/** How the bytes of client connections get to and from the kernel: through Node.js (node-transport.ts), or through io_uring (uring-transport.ts). */
+/**
+ * How the bytes of client connections get to and from the kernel: through Node.js (node-transport.ts), or through
+ * io_uring (uring-transport.ts).
+ */
 import type { Socket } from 'node:net';
 import type { OutputWriter } from './local-socket.ts';
 import { releaseHandle } from './node-internals/handles.ts';
@@ -63,7 +66,10 @@ export class ClientSocket {
     return new (this.isEncrypted ? TlsWriter : SocketWriter)(this.socket, onDrain);
   }
 
-  /** Makes the `pendingBytes` of its writer exact: until then, the last write may count as taken although the kernel has not seen it. */
+  /**
+   * Makes the `pendingBytes` of its writer exact: until then, the last write may count as taken although the kernel has
+   * not seen it.
+   */
   flush(): void {}
 
   /** Ensures that the sink learns of it if the client has gone right after its last bytes. */

@@ -1,5 +1,6 @@
 /**
- * Input of one connection that has not run: a partial frame, the rest of a batch, or what arrives while a command is parked.
+ * Input of one connection that has not run: a partial frame, the rest of a batch, or what arrives while a command is
+ * parked.
  *
  *   buf   | used | start … end: unparsed | free |
  *
@@ -10,13 +11,15 @@ import type { InputBuffers } from './input-buffers.ts';
 
 /** A longer buffer is replaced by a shorter one when half of it is used. */
 const LONG_BYTES = 64 * 1024;
-/** Copying a longer frame would delay other clients. So it gets a lasting buffer, with space for the read that ends it. */
+/**
+ * Copying a longer frame would delay other clients. So it gets a lasting buffer, with space for the read that ends it.
+ */
 const HUGE_FRAME_BYTES = 4 * 2 ** 20;
 const LAST_READ_BYTES = 512 * 1024;
 
 /**
- * Returns the size of a buffer that needs `minBytes`, and would like `wantedBytes`. Long buffers of unknown final length get powers of two:
- * with so few sizes, InputBuffers has a spare one for each.
+ * Returns the size of a buffer that needs `minBytes`, and would like `wantedBytes`. Long buffers of unknown final
+ * length get powers of two: with so few sizes, InputBuffers has a spare one for each.
  */
 function grownBytes(minBytes: number, wantedBytes: number, frameBytes: number): number {
   if (minBytes <= Math.max(LONG_BYTES, frameBytes) || minBytes > HUGE_FRAME_BYTES)
@@ -62,7 +65,9 @@ export class UnparsedInput {
     this.start = this.end = 0;
   }
 
-  /** Moves the input to the bytes just before buf[at], which must be free. Returns the offset at which it now begins. */
+  /**
+   * Moves the input to the bytes just before buf[at], which must be free. Returns the offset at which it now begins.
+   */
   moveInFrontOf(buf: Buffer, at: number): number {
     const begin = at - this.bytes;
     this.buf?.copy(buf, begin, this.start, this.end);
@@ -71,8 +76,8 @@ export class UnparsedInput {
   }
 
   /**
-   * Replaces the input with buf[start, end), which was parsed last. `frameBytes` is the length of the frame that it begins with, or 0 if
-   * that is unknown. `isBrief` means that it will run in a moment.
+   * Replaces the input with buf[start, end), which was parsed last. `frameBytes` is the length of the frame that it
+   * begins with, or 0 if that is unknown. `isBrief` means that it will run in a moment.
    */
   keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
     const length = end - start;
@@ -105,7 +110,10 @@ export class UnparsedInput {
     return this.buffers.takeLasting(Math.max(minBytes, frameBytes + LAST_READ_BYTES));
   }
 
-  /** Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice the size. */
+  /**
+   * Reuses the buffer if half of it is used and it is not lasting; else takes one of the frame's length, or of twice
+   * the size.
+   */
   private ensureCapacity(length: number, frameBytes: number): void {
     const { buf, start, end, bytes } = this;
     const old = buf === null ? 0 : buf.length;

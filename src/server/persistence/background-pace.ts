@@ -1,4 +1,6 @@
-/** Decides when the background thread sleeps while it writes a snapshot, so that workers get their cores and latches. */
+/**
+ * Decides when the background thread sleeps while it writes a snapshot, so that workers get their cores and latches.
+ */
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemClock } from '../../env/clock.ts';
 import { sleep } from '../../env/pauses.ts';
@@ -10,9 +12,10 @@ import type { SaveTask } from '../threads/background-tasks.ts';
 /** How long the thread sleeps while a latch is busy. */
 const NAP_MS = 0.2;
 /**
- * The thread sleeps for IDLE_INTERVAL_MS after this much work. Otherwise the system gives it the core for up to 3 ms while a worker waits
- * for one; a lower thread priority does not help. WORK_MS applies if a worker has run a batch within SERVED_MS: under light load p99 is
- * then 1.2 ms during the first snapshot of a process, not 1.6 ms, and the snapshot takes up to two thirds longer.
+ * The thread sleeps for IDLE_INTERVAL_MS after this much work. Otherwise the system gives it the core for up to 3 ms
+ * while a worker waits for one; a lower thread priority does not help. WORK_MS applies if a worker has run a batch
+ * within SERVED_MS: under light load p99 is then 1.2 ms during the first snapshot of a process, not 1.6 ms, and the
+ * snapshot takes up to two thirds longer.
  */
 const WORK_MS = 0.1;
 const LONG_WORK_MS = 0.25;

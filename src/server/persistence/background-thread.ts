@@ -48,7 +48,9 @@ export class BackgroundThread {
     });
   }
 
-  /** Starts the thread, unless it runs. Throws an error with `syscall` if the system refuses; the next call tries again. */
+  /**
+   * Starts the thread, unless it runs. Throws an error with `syscall` if the system refuses; the next call tries again.
+   */
   start(): Promise<Pool> {
     this.started ??= this.open(1).catch((error: Error) => {
       this.started = null;
@@ -158,8 +160,8 @@ function addResult(total: SaveResult, result: SaveResult): void {
 }
 
 /**
- * Changes to / if the working directory was removed, because Node.js starts no thread there. Paths do not depend on it: they begin with the
- * setting `dir`.
+ * Changes to / if the working directory was removed, because Node.js starts no thread there. Paths do not depend on it:
+ * they begin with the setting `dir`.
  */
 function leaveMissingDirectory(host: Host): void {
   try {

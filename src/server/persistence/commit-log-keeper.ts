@@ -1,4 +1,7 @@
-/** Gives the journals a commit log once a group commit could have used one (src/storage/journal/commit-log.ts). It runs on the acceptor. */
+/**
+ * Gives the journals a commit log once a group commit could have used one (src/storage/journal/commit-log.ts). It runs
+ * on the acceptor.
+ */
 import { fstatSync, statfsSync, statSync } from 'node:fs';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
@@ -46,7 +49,8 @@ export class CommitLogKeeper {
   constructor(deps: CommitLogDeps) {
     this.deps = deps;
     this.control = new JournalControl(deps.memory);
-    // Other threads may still run, and the program around an embedded server would get the number for a file of its own.
+    // Other threads may still run, and the program around an embedded server would get the number for a file of its
+    // own.
     deps.host.atExit(() => {
       if (this.control.dropCommitLog() && this.file?.state !== 'syncing') this.close();
     });
@@ -75,7 +79,10 @@ export class CommitLogKeeper {
     }
   }
 
-  /** Removes the file. Open journals must have been synced. It stays if journals were closed without a sync, because a start may need it. */
+  /**
+   * Removes the file. Open journals must have been synced. It stays if journals were closed without a sync, because a
+   * start may need it.
+   */
   remove(): void {
     const { control, file } = this;
     if (file === null || (file.state === 'in use' && !control.hasCommitLog && !control.isCommitLogObsolete)) return;

@@ -1,6 +1,6 @@
 /**
- * Where the data lives on disk: finds or creates the data set, recovers it, loads it through the workers and opens the journals. Used by
- * the acceptor at the start, in the order of the methods: open, recover, load, takeOver, fence.
+ * Where the data lives on disk: finds or creates the data set, recovers it, loads it through the workers and opens the
+ * journals. Used by the acceptor at the start, in the order of the methods: open, recover, load, takeOver, fence.
  */
 
 import { statSync } from 'node:fs';
@@ -42,7 +42,10 @@ import { type LoadTotals, loadRedisData } from './loading/redis-takeover.ts';
 import { takeSavedPosition } from './saved-position.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** An embedded server that was given no `dir` has a directory whose name begins with this, and which must never be created. */
+/**
+ * An embedded server that was given no `dir` has a directory whose name begins with this, and which must never be
+ * created.
+ */
 export const NO_DIRECTORY_PREFIX = 'skein-without-files-';
 export const NEEDS_DIRECTORY = 'this server has no directory for files: give createServer() the option dir';
 
@@ -75,8 +78,8 @@ export function dataSetLocation(settings: SettingsStore): DataSetLocation {
 }
 
 /**
- * Claims the files that a server with these settings writes unasked. Returns null, or why it cannot. Throws system errors. Any other server
- * claims a file when a command first writes it.
+ * Claims the files that a server with these settings writes unasked. Returns null, or why it cannot. Throws system
+ * errors. Any other server claims a file when a command first writes it.
  */
 export function claimData(settings: SettingsStore, host: Host, mode: DataMode): string | null {
   const claims = claimsOf(host);
@@ -95,7 +98,10 @@ export function claimData(settings: SettingsStore, host: Host, mode: DataMode): 
   }
 }
 
-/** Brings the data on disk into memory at the start. Call `open`, `recover`, `load`, `takeOver` and `fence`, in this order. */
+/**
+ * Brings the data on disk into memory at the start. Call `open`, `recover`, `load`, `takeOver` and `fence`, in this
+ * order.
+ */
 export class DataDirectory {
   readonly location: DataSetLocation;
   /** Where the loaded data is in a replication history, if the files tell. */
@@ -118,8 +124,8 @@ export class DataDirectory {
   }
 
   /**
-   * Finds or creates the data set. Returns its number of shards, or `requested` if there is none. With `insists`, refuses a data set that has
-   * another number. Throws if the data set cannot be read.
+   * Finds or creates the data set. Returns its number of shards, or `requested` if there is none. With `insists`,
+   * refuses a data set that has another number. Throws if the data set cannot be read.
    */
   open(requested: number, insists: boolean): number {
     const inUse = claimData(this.settings, this.host, this.mode);
@@ -145,12 +151,18 @@ export class DataDirectory {
     return this.dataSet.shards;
   }
 
-  /** True if slots go to the shards in turn (see createSlotMap). A data set keeps the map that it was made with. Valid after `open`. */
+  /**
+   * True if slots go to the shards in turn (see createSlotMap). A data set keeps the map that it was made with. Valid
+   * after `open`.
+   */
   get isStriped(): boolean {
     return (this.dataSet === null ? this.mode.splitsBySlot : this.dataSet.isStriped) === true;
   }
 
-  /** Throws if there are both append-only files and a snapshot. A new keeper reads them once, so it must not guess which are current. */
+  /**
+   * Throws if there are both append-only files and a snapshot. A new keeper reads them once, so it must not guess which
+   * are current.
+   */
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;
     if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
@@ -160,7 +172,10 @@ export class DataDirectory {
     );
   }
 
-  /** Returns the Redis files to load instead of the data set, or null. Throws if the settings do not decide between them. */
+  /**
+   * Returns the Redis files to load instead of the data set, or null. Throws if the settings do not decide between
+   * them.
+   */
   private findRedisData(): RedisData | null {
     const { location, settings } = this;
     if (this.dataSet === null)
@@ -193,7 +208,10 @@ export class DataDirectory {
     return this.mode.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
   }
 
-  /** Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is damaged. */
+  /**
+   * Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is
+   * damaged.
+   */
   async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
     if (this.dataSet === null) return;
     const warn = (text: string): void => this.log.line('warning', text);
@@ -211,7 +229,10 @@ export class DataDirectory {
     this.streamPosition = takeSavedPosition(this.location, memory, this.settings.number('databases'));
   }
 
-  /** Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded any. */
+  /**
+   * Loads the data set, or the Redis files, or else `dbfilename`. Returns the key counts of RDB files, if it loaded
+   * any.
+   */
   async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
     const { settings, log } = this;
     const checksSums = settings.flag('rdbchecksum');
@@ -255,8 +276,9 @@ export class DataDirectory {
   }
 
   /**
-   * Stops Redis from starting here, if it could not see the data. A new data set has the fence already, but not one of an earlier version, nor a
-   * server with a keeper. A full disk must not keep the server from serving reads, so a failure is only logged.
+   * Stops Redis from starting here, if it could not see the data. A new data set has the fence already, but not one of
+   * an earlier version, nor a server with a keeper. A full disk must not keep the server from serving reads, so a
+   * failure is only logged.
    */
   fence(): void {
     if (this.dataSet === null && !this.mode.feedsKeeper) return;

@@ -1,6 +1,6 @@
 /**
- * The lock for work on the data set as a whole: rewriting the journal, switching it on or off, reloading it. Without it a rewrite could
- * name files of a data set that another thread has just replaced.
+ * The lock for work on the data set as a whole: rewriting the journal, switching it on or off, reloading it. Without it
+ * a rewrite could name files of a data set that another thread has just replaced.
  *
  * Invariant 1: the lock is released even if the work fails, and no thread waits for it under a latch.
  */

@@ -18,8 +18,8 @@ export interface WrittenDataSet {
 }
 
 /**
- * Writes the data set and moves it to its final path. Calls `started` after the cut. No journal may be open. Returns an error text if it
- * failed, and throws system errors.
+ * Writes the data set and moves it to its final path. Calls `started` after the cut. No journal may be open. Returns an
+ * error text if it failed, and throws system errors.
  */
 export async function writeDataSet(
   location: DataSetLocation,

@@ -1,6 +1,6 @@
 /**
- * Ensures that one server or tool at a time writes the data in a directory. Each kind of files has its own lock (src/env/file-lock.ts), so
- * servers can share a directory as in Redis, if all their file names differ.
+ * Ensures that one server or tool at a time writes the data in a directory. Each kind of files has its own lock
+ * (src/env/file-lock.ts), so servers can share a directory as in Redis, if all their file names differ.
  *
  * Invariant 1: the acceptor holds the locks, because a lock ends with its thread, and workers come and go.
  * Invariant 2: a lock is released early only when no thread writes its files any more.
@@ -29,8 +29,9 @@ export class Claims {
   private readonly held = new Map<Purpose, { path: string; lock: FileLock }>();
 
   /**
-   * Claims the file or directory `name` in `parent`, in place of the last one for this purpose. Returns null, or why it cannot. `inUse` replaces
-   * the text for a lock that another holds. Throws system errors, as where nothing can be written.
+   * Claims the file or directory `name` in `parent`, in place of the last one for this purpose. Returns null, or why it
+   * cannot. `inUse` replaces the text for a lock that another holds. Throws system errors, as where nothing can be
+   * written.
    */
   take(purpose: Purpose, parent: string, name: string, inUse?: string): string | null {
     const path = join(parent, name);
@@ -71,7 +72,10 @@ export class Claims {
     return this.held.get(purpose)?.path ?? '';
   }
 
-  /** Returns true if there is a claim whose lock was removed or replaced, alone or with its directory. Throws system errors. */
+  /**
+   * Returns true if there is a claim whose lock was removed or replaced, alone or with its directory. Throws system
+   * errors.
+   */
   isLost(purpose: Purpose): boolean {
     return this.held.get(purpose)?.lock.isLost() === true;
   }
@@ -104,7 +108,9 @@ export function claimsOf(host: Host): Claims {
   return claims;
 }
 
-/** Works like `Claims.attempt` on a worker, which stands still until the acceptor has answered. It must hold no latch. */
+/**
+ * Works like `Claims.attempt` on a worker, which stands still until the acceptor has answered. It must hold no latch.
+ */
 export function askForClaim(
   send: (request: ClaimRequest) => void,
   purpose: Purpose,
@@ -128,12 +134,16 @@ export function answerClaim(claims: Claims, { purpose, parent, name, answer }: C
   Atomics.notify(word, 0);
 }
 
-/** Notes for all threads that the journals have been opened in `directory`. `process` holds the shared PROCESS words. */
+/**
+ * Notes for all threads that the journals have been opened in `directory`. `process` holds the shared PROCESS words.
+ */
 export function recordClaim(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): void {
   process[PROCESS.claimedDirectory] = crc32(fileIdentity(directory)) | 1;
 }
 
-/** Returns true if this is the very directory in which the journals were opened last, and its claim has not been lost. */
+/**
+ * Returns true if this is the very directory in which the journals were opened last, and its claim has not been lost.
+ */
 export function isClaimed(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): boolean {
   const identity = fileIdentity(directory);
   return identity !== '' && process[PROCESS.claimedDirectory] === (crc32(identity) | 1);

@@ -1,6 +1,6 @@
 /**
- * Notices that the data was removed or replaced under the running server. The system reports no error then: writes and syncs of open files
- * succeed, although no start will find them.
+ * Notices that the data was removed or replaced under the running server. The system reports no error then: writes and
+ * syncs of open files succeed, although no start will find them.
  */
 import { fstatSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -22,8 +22,8 @@ import type { Snapshots } from './snapshots.ts';
 export const WATCH_EVERY_MS = 500;
 
 /**
- * Returns why the data at `path` cannot be used any more, or null. `isGone` may throw system errors. They count as a loss, because what cannot
- * be found must not be promised.
+ * Returns why the data at `path` cannot be used any more, or null. `isGone` may throw system errors. They count as a
+ * loss, because what cannot be found must not be promised.
  */
 export function lossOf(path: string, isGone: () => boolean): string | null {
   try {
@@ -43,7 +43,10 @@ export interface WatchDeps {
   snapshots: Snapshots;
 }
 
-/** Turns the loss of the journal into a failed sync, and that of the snapshot's directory into a failed save. It runs on the acceptor. */
+/**
+ * Turns the loss of the journal into a failed sync, and that of the snapshot's directory into a failed save. It runs on
+ * the acceptor.
+ */
 export class DirectoryWatch {
   private readonly deps: WatchDeps;
   private readonly claims: Claims;

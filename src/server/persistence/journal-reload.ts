@@ -38,8 +38,8 @@ export interface ReloadDeps extends Loaders {
 }
 
 /**
- * Reloads the data. Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a directory of its own and
- * removes it afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
+ * Reloads the data. Returns null, or why it was not possible. With the journal off, DEBUG RELOAD writes one into a
+ * directory of its own and removes it afterwards; DEBUG LOADAOF loads what BGREWRITEAOF has written, if anything.
  */
 export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
   const { access, snapshots } = deps;
@@ -91,7 +91,10 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   return errorText;
 }
 
-/** Replaces memory by what the open journals have written. The caller has the lock of the data set, and has set STATE.loading. */
+/**
+ * Replaces memory by what the open journals have written. The caller has the lock of the data set, and has set
+ * STATE.loading.
+ */
 export async function replayOpenJournals(
   settings: SettingsStore,
   memory: JournalMemory,
@@ -113,7 +116,10 @@ async function empty(access: ShardAccess): Promise<void> {
   });
 }
 
-/** Returns the files that each shard's manifest names. With `areOpen`, the last one is read only up to what the journal has written. */
+/**
+ * Returns the files that each shard's manifest names. With `areOpen`, the last one is read only up to what the journal
+ * has written.
+ */
 function currentFiles(location: DataSetLocation, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
   return Array.from({ length: memory.shards }, (_, shard) => {
     const files = shardFiles(location, shard, readShardManifest(location, shard)).map(({ path }) => ({

@@ -1,15 +1,17 @@
 /**
- * New journal files after a failed fsync (rule "a failed fsync is final"). The system may have dropped bytes of the old files, so all
- * data is written from memory into new ones. Until those are in use, writes are refused and reads are served.
+ * New journal files after a failed fsync (rule "a failed fsync is final"). The system may have dropped bytes of the old
+ * files, so all data is written from memory into new ones. Until those are in use, writes are refused and reads are
+ * served.
  *
- * If any shard or rule has the policy `always`, this is not done: clients may have replies for writes that only the old files hold.
- * Writes then stay refused until a restart, which loads what the disk has.
+ * If any shard or rule has the policy `always`, this is not done: clients may have replies for writes that only the old
+ * files hold. Writes then stay refused until a restart, which loads what the disk has.
  *
  *   lock     no other work on the data set
  *   bases    the background thread writes all data; writes are refused meanwhile, so nothing is missing later
  *   switch   under all latches: the new files replace the old ones, and the journals go on in new increments
  *
- * Invariant 1: after a crash at any point a start finds the old files, as far as the disk has them, or the complete new ones.
+ * Invariant 1: after a crash at any point a start finds the old files, as far as the disk has them, or the complete new
+ *              ones.
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';

@@ -1,5 +1,6 @@
 /**
- * Rewrites the journal: the files of each shard become one base with the state at the cut, and one increment with all records since.
+ * Rewrites the journal: the files of each shard become one base with the state at the cut, and one increment with all
+ * records since.
  *
  *   before   base 1, increment 1                              manifest: b1 i1
  *   cut      all latches: i1 is written out, i2 begins        manifest: b1 i1 i2
@@ -7,12 +8,13 @@
  *   base     the background thread and its helpers write b2
  *   after    old files and remains of failed rewrites go      manifest: b2 i2
  *
- * Invariant 1: after a crash at any point each manifest names files that hold everything: the old ones and the new increment, or the
- *              new ones.
- * Invariant 2: when a manifest names a base, all shards are on stable storage up to its cut (rule "consistent cut"), because the old
- *              increments are synced before the base is begun.
- * Invariant 3: no durable position moves between the cut and the moment when the old increments, the new ones and the manifests are
- *              on stable storage. So after a power loss at any moment, recovery cuts at or after every durable position.
+ * Invariant 1: after a crash at any point each manifest names files that hold everything: the old ones and the new
+ *              increment, or the new ones.
+ * Invariant 2: when a manifest names a base, all shards are on stable storage up to its cut (rule "consistent cut"),
+ *              because the old increments are synced before the base is begun.
+ * Invariant 3: no durable position moves between the cut and the moment when the old increments, the new ones and the
+ *              manifests are on stable storage. So after a power loss at any moment, recovery cuts at or after every
+ *              durable position.
  */
 import { statSync } from 'node:fs';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -102,7 +104,9 @@ export async function trackRewrite(
   return errorText;
 }
 
-/** Runs BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis. */
+/**
+ * Runs BGREWRITEAOF with the journal off: writes a data set that a start with `appendonly yes` would load, as in Redis.
+ */
 export function writeUnused(deps: RewriteDeps, started: () => void): Promise<string | null> {
   const { host, settings, memory, snapshots } = deps;
   return trackRewrite(deps, async () => {
@@ -187,9 +191,9 @@ class Rewrite {
   }
 
   /**
-   * Makes the cut, after which the journals go on in their new increments. Returns null if the disk refused and all of them go on in the
-   * old ones. `isWhole` is false if the disk refused later: then some journals go on in the old ones, or the sync failed and writes are
-   * refused from now on.
+   * Makes the cut, after which the journals go on in their new increments. Returns null if the disk refused and all of
+   * them go on in the old ones. `isWhole` is false if the disk refused later: then some journals go on in the old ones,
+   * or the sync failed and writes are refused from now on.
    */
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
     const { memory, snapshots } = this.deps;
@@ -235,7 +239,10 @@ class Rewrite {
     }
   }
 
-  /** Syncs old and new increments and their names, then lets durable positions move again. Returns false if a sync failed. */
+  /**
+   * Syncs old and new increments and their names, then lets durable positions move again. Returns false if a sync
+   * failed.
+   */
   private async syncRotated(control: JournalControl, { heads, oldFds, rotated }: Rotated): Promise<boolean> {
     const newFds = this.plans.map(({ fd }) => fd);
     const fds = [...oldFds, ...newFds].filter((fd) => fd >= 0);

@@ -1,6 +1,7 @@
 /**
- * Turns the journal on and off while the server runs (CONFIG SET appendonly). To turn it on, a new data set with the contents of memory is
- * written under the latches of all shards. It replaces the old one, which lacks the writes since the journal was turned off.
+ * Turns the journal on and off while the server runs (CONFIG SET appendonly). To turn it on, a new data set with the
+ * contents of memory is written under the latches of all shards. It replaces the old one, which lacks the writes since
+ * the journal was turned off.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
@@ -35,7 +36,10 @@ export function wantedPolicies(settings: SettingsStore, shards: number): Policy[
   });
 }
 
-/** Turns the journal on with a new data set in `location`. `libraries` is called under all latches. Returns null, or why it failed. */
+/**
+ * Turns the journal on with a new data set in `location`. `libraries` is called under all latches. Returns null, or why
+ * it failed.
+ */
 export function turnJournalOn(
   location: DataSetLocation,
   access: ShardAccess,
@@ -55,8 +59,8 @@ export function turnJournalOn(
 }
 
 /**
- * Turns the journal on for a reload by the acceptor, whose event loop runs while it waits for the latches. Includes keys whose durability
- * rule is `none`, but no function libraries, because a reload keeps them in memory.
+ * Turns the journal on for a reload by the acceptor, whose event loop runs while it waits for the latches. Includes
+ * keys whose durability rule is `none`, but no function libraries, because a reload keeps them in memory.
  */
 export async function turnJournalOnSoon(
   location: DataSetLocation,
@@ -115,8 +119,9 @@ function setAll(memory: JournalMemory, policy: Policy): void {
 }
 
 /**
- * Turns the journal off once everything published is written and synced. If the disk refuses, the files are closed as they are, and what
- * they lack is in memory only. If a shard or rule has the policy `always`, the journal stays on. Returns null, or why it stays on.
+ * Turns the journal off once everything published is written and synced. If the disk refuses, the files are closed as
+ * they are, and what they lack is in memory only. If a shard or rule has the policy `always`, the journal stays on.
+ * Returns null, or why it stays on.
  */
 export function turnJournalOff(access: ShardAccess, memory: JournalMemory): string | null {
   let closed = false;
@@ -129,7 +134,9 @@ export function turnJournalOff(access: ShardAccess, memory: JournalMemory): stri
   return closed ? null : CANNOT_WRITE;
 }
 
-/** Turns the journal off from the acceptor, even if the disk refuses. Use it only if the files are not needed any more. */
+/**
+ * Turns the journal off from the acceptor, even if the disk refuses. Use it only if the files are not needed any more.
+ */
 export async function turnJournalOffSoon(access: ShardAccess, memory: JournalMemory): Promise<void> {
   await underAllLatchesSoon(access, () => {
     if (!close(memory)) closeUnwritten(memory);

@@ -8,8 +8,8 @@ import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 const MAX_WAIT_MS = 1000;
 
 /**
- * Writes everything published to the files. Blocks the thread, for at most a second if another thread is in the middle of a write or
- * has died in one. Returns false if something could not be written.
+ * Writes everything published to the files. Blocks the thread, for at most a second if another thread is in the middle
+ * of a write or has died in one. Returns false if something could not be written.
  */
 export function writeOutJournals(memory: JournalMemory): boolean {
   const control = new JournalControl(memory);

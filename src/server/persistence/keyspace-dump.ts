@@ -10,8 +10,8 @@ import { payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
 export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;
 
 /**
- * Records each key, except those that `rules` leave out, as the command that creates it. Called under the shard's latch. Throws if the
- * disk refuses.
+ * Records each key, except those that `rules` leave out, as the command that creates it. Called under the shard's
+ * latch. Throws if the disk refuses.
  */
 export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: DurabilityRules): void {
   for (let db = 0; db < ks.databases; db++)
@@ -21,7 +21,10 @@ export function dumpKeyspace(ks: Keyspace, writer: RecordSink, rules: Durability
     });
 }
 
-/** Records function libraries and definitions (latin1). They belong into the journal of shard 0: a replay takes them from there only. */
+/**
+ * Records function libraries and definitions (latin1). They belong into the journal of shard 0: a replay takes them
+ * from there only.
+ */
 export function dumpLibraries(codes: readonly string[], writer: RecordSink): void {
   for (const code of codes) {
     for (const words of definitionOf(code)?.records ?? [['FUNCTION', 'LOAD', 'REPLACE', code]]) {
@@ -33,8 +36,8 @@ export function dumpLibraries(codes: readonly string[], writer: RecordSink): voi
 }
 
 /**
- * Records what a change of the rules requires: the values of keys that are journalled from now on, and a DEL for keys that no longer are,
- * because a restart would bring back their old values.
+ * Records what a change of the rules requires: the values of keys that are journalled from now on, and a DEL for keys
+ * that no longer are, because a restart would bring back their old values.
  */
 export function dumpChanged(ks: Keyspace, writer: RecordSink, before: DurabilityRules, after: DurabilityRules): void {
   for (let db = 0; db < ks.databases; db++)

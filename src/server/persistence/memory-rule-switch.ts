@@ -1,4 +1,6 @@
-/** Changes the memory rules while the server runs: counts the bytes of all keys anew, under the latches of all shards. */
+/**
+ * Changes the memory rules while the server runs: counts the bytes of all keys anew, under the latches of all shards.
+ */
 import { MemoryRules } from '../../engine/api/rules/memory-rules.ts';
 import { MEMORY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';

@@ -1,6 +1,6 @@
 /**
- * Changes the durability rules (rule "durability by key") while the server runs. Under the latches of all shards, the journals get what the
- * new rules require, and a new rules number makes every thread read the rules again.
+ * Changes the durability rules (rule "durability by key") while the server runs. Under the latches of all shards, the
+ * journals get what the new rules require, and a new rules number makes every thread read the rules again.
  *
  * Invariant 1: if a key is journalled, its value is in the journal; if it is not, the journal has no value of it.
  */

@@ -1,8 +1,9 @@
 /**
- * Keeps the position in the replication history beside the journal, from a clean shutdown to the next start. After a crash there is no such
- * file, because the journal may have more or fewer changes than the replicas.
+ * Keeps the position in the replication history beside the journal, from a clean shutdown to the next start. After a
+ * crash there is no such file, because the journal may have more or fewer changes than the replicas.
  *
- * Invariant: the file counts only for the data set and the journal positions that it names, and a start removes it before any change.
+ * Invariant: the file counts only for the data set and the journal positions that it names, and a start removes it
+ * before any change.
  */
 import { crc32 } from 'node:zlib';
 import { readWhole, replaceFile } from '../../env/files.ts';

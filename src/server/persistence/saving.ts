@@ -1,4 +1,7 @@
-/** Decides when snapshots are taken and the journal is rewritten: on request, at save points, when the journal has grown. */
+/**
+ * Decides when snapshots are taken and the journal is rewritten: on request, at save points, when the journal has
+ * grown.
+ */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SaveHow } from '../../engine/api/session/acceptor-requests.ts';
@@ -156,7 +159,8 @@ export class Saving {
       host.watch(this.rewrite(null));
     } else {
       this.checkSavePoints();
-      // The thread takes memory, which a cache that never saves should not pay for. Its first replica meets a cold thread.
+      // The thread takes memory, which a cache that never saves should not pay for. Its first replica meets a cold
+      // thread.
       if (this.isJournalOn() || this.deps.settings.text('save') !== '') snapshots.warmUp();
     }
   }

@@ -1,7 +1,7 @@
 /**
- * Writes some snapshots of sample data to nowhere, so that V8 compiles the code of the background thread before it is needed. Compilation
- * uses the cores that serve clients for most of the first seconds: without a warm-up, p99 was up to four times as long during the first
- * snapshot of a process, and twice as long during the second.
+ * Writes some snapshots of sample data to nowhere, so that V8 compiles the code of the background thread before it is
+ * needed. Compilation uses the cores that serve clients for most of the first seconds: without a warm-up, p99 was up to
+ * four times as long during the first snapshot of a process, and twice as long during the second.
  */
 import { createSaveState } from '../../engine/stats/save-state.ts';
 import type { Files } from '../../env/files.ts';

@@ -1,5 +1,6 @@
 /**
- * Snapshots, as the acceptor runs them: fixes the moment of the cut, has the background thread write the files, notes the outcome.
+ * Snapshots, as the acceptor runs them: fixes the moment of the cut, has the background thread write the files, notes
+ * the outcome.
  *
  * Invariant 1: there is one snapshot at a time. When it ends, no shard keeps old bytes.
  * Invariant 2: the background thread runs before the cut. If it cannot start, no snapshot has begun.
@@ -46,8 +47,9 @@ const STOP_POLL_MS = 2;
 export const WORKING_NAME = `temp-${process.pid}.rdb`;
 
 /**
- * Returns the name of a temporary snapshot in `dir`, which is that of Redis for the usual dbfilename. Servers that share `dir` may have the same
- * process id, in one program or in two containers, but the lock gives them different values of dbfilename.
+ * Returns the name of a temporary snapshot in `dir`, which is that of Redis for the usual dbfilename. Servers that
+ * share `dir` may have the same process id, in one program or in two containers, but the lock gives them different
+ * values of dbfilename.
  */
 export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem = String(process.pid)): string {
   const name = settings.path('dbfilename');
@@ -72,7 +74,9 @@ export interface SnapshotDeps {
   isBehind: () => boolean;
   /** Returns true while the feature that keeps the data needs what is left of the disk. */
   isDiskFull: () => boolean;
-  /** Returns true if a feature keeps the data durable. The RDB file is only a copy then, so its failure stops no write. */
+  /**
+   * Returns true if a feature keeps the data durable. The RDB file is only a copy then, so its failure stops no write.
+   */
   hasDataKeeper: () => boolean;
   /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];
@@ -81,7 +85,9 @@ export interface SnapshotDeps {
   streamPosition: () => StreamPosition | null;
 }
 
-/** The hidden databases, which a snapshot can show in place of the visible ones, and the libraries that belong to them. */
+/**
+ * The hidden databases, which a snapshot can show in place of the visible ones, and the libraries that belong to them.
+ */
 export interface HiddenData {
   libraries: string[];
 }
@@ -131,8 +137,9 @@ export class Snapshots {
   }
 
   /**
-   * Saves everything into the file `dbfilename`. Calls `started` after the cut. Returns null, or why it failed. `inBackground` means that
-   * no client waits for the outcome, so writes are refused after a failure (stop-writes-on-bgsave-error).
+   * Saves everything into the file `dbfilename`. Calls `started` after the cut. Returns null, or why it failed.
+   * `inBackground` means that no client waits for the outcome, so writes are refused after a failure
+   * (stop-writes-on-bgsave-error).
    */
   async save(started: () => void, inBackground = true): Promise<string | null> {
     const { settings, access, log, saves } = this.deps;
@@ -205,9 +212,10 @@ export class Snapshots {
   }
 
   /**
-   * Begins a snapshot: notes the state of all shards under all latches. From then on old bytes are kept, and `write` must follow. `also`
-   * runs first under the same latches; if it returns false, there is no snapshot and the result is null. If `shards` is given, `write` gets
-   * only those. Throws an error with `syscall` if the background thread cannot start.
+   * Begins a snapshot: notes the state of all shards under all latches. From then on old bytes are kept, and `write`
+   * must follow. `also` runs first under the same latches; if it returns false, there is no snapshot and the result is
+   * null. If `shards` is given, `write` gets only those. Throws an error with `syscall` if the background thread cannot
+   * start.
    */
   async cut(also: () => boolean, hidden: HiddenData | null = null, shards?: readonly number[]): Promise<Cut | null> {
     if (this.busy) throw new Error('snapshot: another one is under way');
@@ -278,8 +286,8 @@ export class Snapshots {
   }
 
   /**
-   * Writes all shards of a cut into files and ends the snapshot. With `isWhole`, includes keys whose durability rule is `none`, and the
-   * position in the replication history.
+   * Writes all shards of a cut into files and ends the snapshot. With `isWhole`, includes keys whose durability rule is
+   * `none`, and the position in the replication history.
    */
   async write(
     cut: Cut,
@@ -331,7 +339,9 @@ export class Snapshots {
     return this.background.sync(task, !this.deps.isMemoryShort());
   }
 
-  /** Starts the background thread, so that the next `cut` need not wait for it. A failure is left for `cut` to report. */
+  /**
+   * Starts the background thread, so that the next `cut` need not wait for it. A failure is left for `cut` to report.
+   */
   async prepare(): Promise<void> {
     await this.background.start().catch(() => {});
   }
@@ -343,7 +353,10 @@ export class Snapshots {
     this.background.warmUp().catch((error: Error) => log.line('warning', error.message));
   }
 
-  /** Tells a save in the background to stop. Returns false if there is none. Other snapshots go on, because something waits for them. */
+  /**
+   * Tells a save in the background to stop. Returns false if there is none. Other snapshots go on, because something
+   * waits for them.
+   */
   cancelBackgroundSave(): boolean {
     if (this.savesInBackground) this.deps.saves[SAVE.stop] = 1;
     return this.savesInBackground;

@@ -2,8 +2,8 @@
  * Changes state of the whole server under the latches of all shards (rule "decide under the latch").
  *
  * Invariant 1: a thread that waits for latches holds none (rule "wait without latches"): each round takes all or none.
- * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it. Then it tries
- *              nothing before it has priority, because its position in the queue cannot be given back.
+ * Invariant 2: after a few rounds the thread requests latch priority, so that a stream of commands cannot starve it.
+ *              Then it tries nothing before it has priority, because its position in the queue cannot be given back.
  */
 
 import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/sync/latch.ts';
@@ -20,8 +20,8 @@ const ROUNDS_BEFORE_PRIORITY = 8;
 export type LatchSet = Pick<ShardAccess, 'latches' | 'latchPriority'>;
 
 /**
- * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has them: for workers and rare changes, never
- * for a client's data command. If `change` throws, the latches stay taken.
+ * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has them: for workers and
+ * rare changes, never for a client's data command. If `change` throws, the latches stay taken.
  */
 export function underAllLatches(access: LatchSet, change: () => void): void {
   for (let round = 0; !takeAll(access, round); round++) sleep(NAP_MS);
@@ -29,7 +29,10 @@ export function underAllLatches(access: LatchSet, change: () => void): void {
   releaseAll(access.latches, access.latches.length);
 }
 
-/** Works like underAllLatches, but lets the event loop run while it waits. The acceptor needs that to notice signals and deaths of threads. */
+/**
+ * Works like underAllLatches, but lets the event loop run while it waits. The acceptor needs that to notice signals and
+ * deaths of threads.
+ */
 export async function underAllLatchesSoon(access: LatchSet, change: () => void): Promise<void> {
   for (let round = 0; !takeAll(access, round); round++) await pause(PAUSE_MS);
   change();

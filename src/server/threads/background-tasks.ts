@@ -22,7 +22,10 @@ export interface SavePipe {
   workers: readonly number[];
   /** If true, a reader is removed when writes of clients would have to wait for it. */
   dropsSlowReaders: boolean;
-  /** If true, RESTORE commands are sent instead of a file, for a slot migration. `SaveTask.roots` are then the tables of slots. */
+  /**
+   * If true, RESTORE commands are sent instead of a file, for a slot migration. `SaveTask.roots` are then the tables of
+   * slots.
+   */
   asCommands?: boolean;
 }
 
@@ -36,7 +39,10 @@ export interface SaveTask {
   file: SaveFile | SavePipe;
   /** Progress, and the request to stop, see src/engine/stats/save-state.ts. */
   saves: SharedArrayBuffer;
-  /** The table roots, and the numbers of keys with an expiry time, when the snapshot began. Both are indexed by shard and database. */
+  /**
+   * The table roots, and the numbers of keys with an expiry time, when the snapshot began. Both are indexed by shard
+   * and database.
+   */
   roots: readonly (readonly number[])[];
   expiries: readonly (readonly number[])[];
   /** The durability rules. Keys with `none` are left out; with '' the file has all keys. */

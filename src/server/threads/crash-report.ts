@@ -3,8 +3,8 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
 /**
- * Returns the text of the report. `error` says what happened, followed by the stack of the thread in which it happened, if that is known.
- * Node.js shows no thread the stack of another one.
+ * Returns the text of the report. `error` says what happened, followed by the stack of the thread in which it happened,
+ * if that is known. Node.js shows no thread the stack of another one.
  */
 export function crashReport(error: string, access: ShardAccess, nowMs: number): string {
   const [what, ...stack] = error.split('\n');

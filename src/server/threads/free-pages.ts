@@ -1,4 +1,7 @@
-/** The acceptor's care for free pages: it prefaults those that growing data will need, and returns the others to the system. */
+/**
+ * The acceptor's care for free pages: it prefaults those that growing data will need, and returns the others to the
+ * system.
+ */
 import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host } from '../../env/host.ts';
@@ -8,7 +11,10 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 /** Less data than this fits into the processor's cache of addresses with small pages, too. */
 const MIN_HUGE_BYTES = 4 * 2 ** 20;
-/** When the data has shrunk by this much, the load that made it has probably left free space in the heap of the C library, too. */
+/**
+ * When the data has shrunk by this much, the load that made it has probably left free space in the heap of the C
+ * library, too.
+ */
 const TRIM_AFTER_BYTES = 128 * 2 ** 20;
 
 /** Runs the keepers of all pools, one step per iteration of the event loop. */
@@ -30,7 +36,9 @@ export class FreePages {
     this.host = host;
   }
 
-  /** Plans the next steps. It is called a few times a second. Without `mayPrefault` no page is taken ahead of its use. */
+  /**
+   * Plans the next steps. It is called a few times a second. Without `mayPrefault` no page is taken ahead of its use.
+   */
   tick(mayPrefault: boolean): void {
     const dataBytes = this.access.liveBytes();
     this.askForHugePages();
@@ -43,7 +51,10 @@ export class FreePages {
     this.schedule();
   }
 
-  /** Returns up to `bytes` of free pages to the system at once, however recently they were used. Without `node:ffi` it does nothing. */
+  /**
+   * Returns up to `bytes` of free pages to the system at once, however recently they were used. Without `node:ffi` it
+   * does nothing.
+   */
   returnNow(bytes: number): void {
     const discard = pageDiscarder();
     if (discard === null) return;
@@ -51,7 +62,10 @@ export class FreePages {
       for (let step = 1; bytes > 0 && step > 0; bytes -= step) step = pool.purge(bytes, discard);
   }
 
-  /** Asks once, when there is enough data. Without `node:ffi` this does nothing: the C library has then asked for them at the start (src/main.ts). */
+  /**
+   * Asks once, when there is enough data. Without `node:ffi` this does nothing: the C library has then asked for them
+   * at the start (src/main.ts).
+   */
   askForHugePages(): void {
     if (this.hasAskedForHugePages || this.access.liveBytes() < MIN_HUGE_BYTES) return;
     this.hasAskedForHugePages = true;

@@ -1,6 +1,6 @@
 /**
- * A server that has had no command for a while enters idle mode: the periodic tasks of all its threads run once a second
- * (periodic-tasks.ts). The next command ends that at once, for all threads.
+ * A server that has had no command for a while enters idle mode: the periodic tasks of all its threads run once a
+ * second (periodic-tasks.ts). The next command ends that at once, for all threads.
  *
  * PROCESS.idle is 1 while some thread is in idle mode, and must be woken when a command comes.
  */
@@ -9,9 +9,15 @@ import type { Host } from '../../env/host.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, GATE_BITS, PROCESS, ROLE_BITS } from '../../storage/shard/shared-memory.ts';
 
-/** Idle mode begins after this long without a command. INFO shows rates of the last 1.6 s, which need samples until they are 0. */
+/**
+ * Idle mode begins after this long without a command. INFO shows rates of the last 1.6 s, which need samples until they
+ * are 0.
+ */
 const QUIET_MS = 2000;
-/** Collecting the garbage of the start takes half as much CPU as the start itself. A server that lives for seconds only is spared that. */
+/**
+ * Collecting the garbage of the start takes half as much CPU as the start itself. A server that lives for seconds only
+ * is spared that.
+ */
 const TRIM_AFTER_MS = 20_000;
 
 /** Decides when one thread enters idle mode. */
@@ -32,7 +38,10 @@ export class IdleMode {
     this.counters = counters;
   }
 
-  /** Called when the thread is about to sleep. Returns true if it may sleep for long. It then counts as awake meanwhile (rule "stuck workers"). */
+  /**
+   * Called when the thread is about to sleep. Returns true if it may sleep for long. It then counts as awake meanwhile
+   * (rule "stuck workers").
+   */
   begins(uptimeMs: number): boolean {
     const { access, counters } = this;
     const commands = counters.sum('commandsProcessed');

@@ -1,6 +1,6 @@
 /**
- * Computes how many clients the system's limit of open files (ulimit -n) allows. Clients must leave files for the server: for snapshots,
- * and for each shard when the journal is rewritten.
+ * Computes how many clients the system's limit of open files (ulimit -n) allows. Clients must leave files for the
+ * server: for snapshots, and for each shard when the journal is rewritten.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
@@ -28,7 +28,10 @@ export function clientCapacity(): number {
   return Math.min(openFileLimit(), MAX_CLIENT_RECORDS);
 }
 
-/** Returns the maximum number of simultaneous connections. `clients` is their current number. `laterWorkers` may still start. */
+/**
+ * Returns the maximum number of simultaneous connections. `clients` is their current number. `laterWorkers` may still
+ * start.
+ */
 export function maxClients(clients: number, shards: number, laterWorkers: number): number {
   const limit = openFileLimit();
   if (limit === Number.POSITIVE_INFINITY) return MAX_CLIENT_RECORDS - RESERVED;

@@ -1,4 +1,7 @@
-/** Periodic tasks, Redis's cron. The lists are worker-tasks.ts and acceptor-tasks.ts; each thread runs its list with one timer. */
+/**
+ * Periodic tasks, Redis's cron. The lists are worker-tasks.ts and acceptor-tasks.ts; each thread runs its list with one
+ * timer.
+ */
 import type { Host, Timer } from '../../env/host.ts';
 
 /** The usual interval in idle mode (idle-mode.ts). */
@@ -15,8 +18,9 @@ export interface PeriodicTask {
 }
 
 /**
- * Runs the tasks whenever they are due, in the order of the list. `beforeTasks` is called first and returns the monotonic time in ms. After
- * each round, `isIdle` says whether to use idle mode. Returns a function that wakes the tasks from idle mode.
+ * Runs the tasks whenever they are due, in the order of the list. `beforeTasks` is called first and returns the
+ * monotonic time in ms. After each round, `isIdle` says whether to use idle mode. Returns a function that wakes the
+ * tasks from idle mode.
  */
 export function runPeriodically(
   host: Pick<Host, 'clock' | 'after' | 'letsProcessEnd'>,
@@ -33,7 +37,8 @@ export function runPeriodically(
   const tick = (): void => {
     const nowMs = beforeTasks();
     const uptimeMs = now();
-    // Timers count whole milliseconds. A thread in idle mode wakes once for all tasks that are due at about the same time.
+    // Timers count whole milliseconds. A thread in idle mode wakes once for all tasks that are due at about the same
+    // time.
     const earlyMs = idle ? IDLE_INTERVAL_MS / 2 : 1;
     for (const [i, task] of tasks.entries()) {
       if (dueMs(task, i) - uptimeMs >= earlyMs) continue;

@@ -9,7 +9,9 @@ export class RunningScripts {
     this.store = new ScriptStore(memory);
   }
 
-  /** Returns the code of all function libraries and the texts of all definitions (latin1). Call it under all latches. */
+  /**
+   * Returns the code of all function libraries and the texts of all definitions (latin1). Call it under all latches.
+   */
   libraryCodes(): string[] {
     return this.store.globalPayloads().map((code) => code.toString('latin1'));
   }

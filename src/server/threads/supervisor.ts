@@ -1,4 +1,6 @@
-/** Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor. */
+/**
+ * Starts the workers, exchanges messages with them, and ends the process when any thread dies. Used by the acceptor.
+ */
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
 import { stackOf } from '../../env/thrown.ts';
@@ -17,9 +19,15 @@ export interface SupervisorDeps {
 
 /** Scripts may nest 20,000 calls, as in Redis. Only what is used takes memory. */
 const STACK_MB = 32;
-/** The address space for a thread's machine code. V8 would reserve 512 MB for each thread; until Node.js 22 it was this much. */
+/**
+ * The address space for a thread's machine code. V8 would reserve 512 MB for each thread; until Node.js 22 it was this
+ * much.
+ */
 const CODE_RANGE_MB = 128;
-/** V8 would let the space for young objects grow to 192 MB in each thread. Commands make few objects, and those die at once. */
+/**
+ * V8 would let the space for young objects grow to 192 MB in each thread. Commands make few objects, and those die at
+ * once.
+ */
 const YOUNG_GENERATION_MB = 12;
 
 /** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
@@ -59,7 +67,10 @@ export function startWorkerThread(worker: number): Worker {
   });
 }
 
-/** The acceptor's links to the running workers: sends them messages, awaits their answers, and reports the death of any thread. */
+/**
+ * The acceptor's links to the running workers: sends them messages, awaits their answers, and reports the death of any
+ * thread.
+ */
 export class Supervisor {
   /** The workers that are ready and have not retired, by number. */
   private readonly workers = new Map<number, RunningWorker>();
@@ -71,7 +82,10 @@ export class Supervisor {
     this.deps = deps;
   }
 
-  /** Sends a worker its memory, and returns when it is ready. Rejects if the thread fails before: it has not used the data then. */
+  /**
+   * Sends a worker its memory, and returns when it is ready. Rejects if the thread fails before: it has not used the
+   * data then.
+   */
   start(link: WorkerLink, start: ThreadStart): Promise<void> {
     const { worker } = start;
     const exited = new Promise((resolve) => link.on('exit', resolve));
@@ -115,8 +129,8 @@ export class Supervisor {
   }
 
   /**
-   * Sends a message to a worker. `handles` are the handles of the open connections in it. A worker that has retired gets nothing; an answer
-   * for a client that has gone may come that late.
+   * Sends a message to a worker. `handles` are the handles of the open connections in it. A worker that has retired
+   * gets nothing; an answer for a client that has gone may come that late.
    */
   send(worker: number, message: ToWorker, handles?: object[]): void {
     const link = this.workers.get(worker)?.link;

@@ -27,7 +27,8 @@ import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 import type { RoutingFromWorker, RoutingToWorker } from './routing-messages.ts';
 
-// Each feature adds its shared memory and the unions of its messages to these, under its own name, by declaration merging.
+// Each feature adds its shared memory and the unions of its messages to these, under its own name, by declaration
+// merging.
 // biome-ignore-start lint/suspicious/noEmptyInterface: features add the members
 export interface FeatureMemory {}
 export interface FeatureMessagesToWorker {}
@@ -131,7 +132,10 @@ export type CoreToWorker =
   | { kind: 'check-ring'; to: number }
   /** End the thread if it has no work left, and answer `retired` in either case. */
   | { kind: 'retire' }
-  /** Close all connections, then answer `stopped`. It may come twice. With `now`, discard replies that wait for the disk. */
+  /**
+   * Close all connections, then answer `stopped`. It may come twice. With `now`, discard replies that wait for the
+   * disk.
+   */
   | { kind: 'stop'; now: boolean };
 
 /** Messages that bring an accepted socket. Their other fields may travel as JSON (net/passage/socket-passage.ts). */
@@ -159,7 +163,10 @@ export type CoreFromWorker =
   | { kind: 'stopped' }
   | { kind: 'log'; level: LogLevel; text: string };
 
-/** A worker's request for a claim (src/server/persistence/directory-claim.ts). The first word of `answer` becomes 1 plus the length of the error text that follows it. */
+/**
+ * A worker's request for a claim (src/server/persistence/directory-claim.ts). The first word of `answer` becomes 1 plus
+ * the length of the error text that follows it.
+ */
 export interface ClaimRequest {
   kind: 'claim';
   purpose: string;

@@ -2,14 +2,20 @@
 import { availableParallelism } from 'node:os';
 import { enumWord, SETTINGS, type SettingName } from '../../config/settings-table.ts';
 
-/** It respects a container's CPU limit. It is read once, because reading opens files, and the pool of workers asks ten times a second. */
+/**
+ * It respects a container's CPU limit. It is read once, because reading opens files, and the pool of workers asks ten
+ * times a second.
+ */
 const CORES = availableParallelism();
 
 /** Latches know 63 threads, and three of them are not workers. */
 const WORKER_LIMIT = 60;
 const MIN_CAPACITY = 8;
 
-/** Returns the number of workers that shared memory is sized for, from the settings `max-workers` and `workers` at the start. */
+/**
+ * Returns the number of workers that shared memory is sized for, from the settings `max-workers` and `workers` at the
+ * start.
+ */
 export function maxWorkers(setting: number, workers: number): number {
   return Math.max(workers, setting || Math.min(Math.max(MIN_CAPACITY, CORES), WORKER_LIMIT));
 }

@@ -1,7 +1,8 @@
 /**
- * Frees the buffers of large requests and replies. V8 frees a buffer only in a garbage collection, and a thread that allocates little runs
- * none. A collection stops the thread for some milliseconds, so there is one only for much garbage, and only at two moments: when the
- * thread has stopped allocating buffers, and when a huge request begins, which takes far longer than that.
+ * Frees the buffers of large requests and replies. V8 frees a buffer only in a garbage collection, and a thread that
+ * allocates little runs none. A collection stops the thread for some milliseconds, so there is one only for much
+ * garbage, and only at two moments: when the thread has stopped allocating buffers, and when a huge request begins,
+ * which takes far longer than that.
  */
 import type { Host } from '../../env/host.ts';
 
@@ -23,7 +24,9 @@ export class BufferCollector {
   /** The least that the thread has had. It needs that much for itself. */
   private ownBytes: number;
   private lastBytes = 0;
-  /** What looks like garbage may be in use, so the ticks between two collections double until it is gone or more comes. */
+  /**
+   * What looks like garbage may be in use, so the ticks between two collections double until it is gone or more comes.
+   */
   private pauseTicks = 1;
   private ticksLeft = 0;
 
@@ -51,7 +54,10 @@ export class BufferCollector {
     host.collectBuffers();
   }
 
-  /** Called when a buffer is allocated for a request. If it is huge, those of earlier requests are freed before it fills. */
+  /**
+   * Called when a buffer is allocated for a request. If it is huge, those of earlier requests are freed before it
+   * fills.
+   */
   recordRequest(bytes: number): void {
     if (bytes >= MIN_GARBAGE_BYTES) this.deps.host.soon(() => this.makeRoom());
   }

@@ -55,7 +55,10 @@ export interface SettingsTargets {
   listen: () => void;
 }
 
-/** The effect of each setting, called after the new value is stored. Each returns null, or why the change is not possible. */
+/**
+ * The effect of each setting, called after the new value is stored. Each returns null, or why the change is not
+ * possible.
+ */
 const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | null>> = {
   maxclients: checkClients,
   workers: checkWorkers,
@@ -165,8 +168,8 @@ function switchJournal(targets: SettingsTargets): string | null {
 }
 
 /**
- * Locks the data set. Returns null, or why that is not possible. Stops a rewrite of the journal, whose files would belong to the old data
- * set. Does not wait for a reload, which needs this thread.
+ * Locks the data set. Returns null, or why that is not possible. Stops a rewrite of the journal, whose files would
+ * belong to the old data set. Does not wait for a reload, which needs this thread.
  */
 function waitForDataSet(process: Int32Array, saves: Float64Array): string | null {
   for (let i = 0; i < RETRIES; i++) {

@@ -66,8 +66,8 @@ export class ShardSteps {
   }
 
   /**
-   * Deletes the entries that `choose` returns under the latch, with records for journal and replicas. Waits while the journal is behind.
-   * The keys live on at another server, so their histories get no entry. Returns their number.
+   * Deletes the entries that `choose` returns under the latch, with records for journal and replicas. Waits while the
+   * journal is behind. The keys live on at another server, so their histories get no entry. Returns their number.
    */
   async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => number[]): Promise<number> {
     const { access, executor, dispatcher, durability } = this.worker;

@@ -1,12 +1,13 @@
 /**
  * Scripts that run longer than busy-reply-threshold: clients of all workers get BUSY (rule "stuck workers").
  *
- * While this thread runs such a script, its event loop stands still. The script engine calls `poll` regularly, which does the event loop's
- * work:
+ * While this thread runs such a script, its event loop stands still. The script engine calls `poll` regularly, which
+ * does the event loop's work:
  *
  *   script ──► every thousand instructions ──► ScriptHost.runsOn ──► poll ──► new connections, input of clients, SCRIPT KILL
  *
- * Invariant 1: commands that are served here take no latch and change no data. The others wait for the end of the script.
+ * Invariant 1: commands that are served here take no latch and change no data. The others wait for the end of the
+ *              script.
  * Invariant 2: input that was read and not served is the first that the event loop serves.
  */
 import type { Scripts } from '../../engine/dispatch/atomic/scripts.ts';
@@ -24,7 +25,10 @@ const POLL_EVERY_MS = 10;
 /** The script runs this many times as long as clients are served. */
 const SHARE_OF_SCRIPT = 10;
 const BUFFER_BYTES = 64 * 1024;
-/** The messages that do not wait for the script: connections, and those without which no other worker could start to take SCRIPT KILL. */
+/**
+ * The messages that do not wait for the script: connections, and those without which no other worker could start to
+ * take SCRIPT KILL.
+ */
 const URGENT: ReadonlySet<ToWorker['kind']> = new Set(['client', 'client-arrives', 'add-rings', 'check-ring']);
 
 export interface SlowScriptPollerDeps {

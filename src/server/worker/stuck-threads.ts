@@ -1,6 +1,7 @@
 /**
- * Lets PING fail while another thread is stuck (rule "stuck workers"). A stuck Redis answers nobody, and Sentinel replaces it. Here the other
- * workers would go on answering PONG while clients wait for the stuck one or for its latches.
+ * Lets PING fail while another thread is stuck (rule "stuck workers"). A stuck Redis answers nobody, and Sentinel
+ * replaces it. Here the other workers would go on answering PONG while clients wait for the stuck one or for its
+ * latches.
  *
  * Each worker watches all others by itself, because a single watching thread could be the stuck one.
  */
@@ -9,10 +10,15 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 
-/** A lower busy-reply-threshold is meant for scripts. On a busy machine a healthy thread may wait that long for a core. */
+/**
+ * A lower busy-reply-threshold is meant for scripts. On a busy machine a healthy thread may wait that long for a core.
+ */
 const SHORTEST_MS = 5000;
 
-/** Finds threads that have stalled for longer than busy-reply-threshold, and at least SHORTEST_MS. Call `check` periodically. */
+/**
+ * Finds threads that have stalled for longer than busy-reply-threshold, and at least SHORTEST_MS. Call `check`
+ * periodically.
+ */
 export class StuckThreads {
   private readonly watch: StallWatch;
   private readonly settings: SettingsStore;

@@ -74,7 +74,10 @@ export class WorkerClients {
     transport.adopt(socket, (adopted) => this.connect(adopted, session));
   }
 
-  /** Opens a connection for the port of a feature, which keeps `socket` and runs commands for it. Returns null if there are too many clients. */
+  /**
+   * Opens a connection for the port of a feature, which keeps `socket` and runs commands for it. Returns null if there
+   * are too many clients.
+   */
   open(socket: Socket, sink: ReplySink): CommandConnection | null {
     const session = this.newSession(socket, '');
     if (session === null) return null;
@@ -89,8 +92,8 @@ export class WorkerClients {
   }
 
   /**
-   * Opens a connection for the program around an embedded server. It has the rights of a client of the Unix socket, and an address of its
-   * own for CLIENT KILL. Returns null if there are too many clients.
+   * Opens a connection for the program around an embedded server. It has the rights of a client of the Unix socket, and
+   * an address of its own for CLIENT KILL. Returns null if there are too many clients.
    */
   openInProcess(socket: LocalSocket): Connection | null {
     const { server, thread } = this.deps;
@@ -194,8 +197,8 @@ export class WorkerClients {
   }
 
   /**
-   * Moves connections to the worker that now serves their node (NodePorts). A node changes workers when its own worker ends or returns.
-   * `own` is this worker.
+   * Moves connections to the worker that now serves their node (NodePorts). A node changes workers when its own worker
+   * ends or returns. `own` is this worker.
    */
   moveToNodes(own: number): void {
     const topology = this.deps.server.topology.read();
@@ -237,7 +240,10 @@ export class WorkerClients {
       if (!mayKeepSubscriptions(connection.session)) connection.close();
   }
 
-  /** Closes a connection of any worker for maxmemory-clients. A connection of another worker is already marked, so that worker is only woken. */
+  /**
+   * Closes a connection of any worker for maxmemory-clients. A connection of another worker is already marked, so that
+   * worker is only woken.
+   */
   evict(record: number, id: number): void {
     const { thread, server } = this.deps;
     const connection = this.connections.get(id);
@@ -271,7 +277,10 @@ export class WorkerClients {
     return false;
   }
 
-  /** Serves all connections during a slow script (see Connection.serveInScript). They share the buffer and the arguments. */
+  /**
+   * Serves all connections during a slow script (see Connection.serveInScript). They share the buffer and the
+   * arguments.
+   */
   serveInScript(buf: Buffer, args: Args): void {
     for (const connection of this.connections.values()) connection.serveInScript(buf, args);
   }

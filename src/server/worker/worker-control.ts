@@ -1,4 +1,7 @@
-/** What commands of a worker's clients do beyond their thread: requests to the acceptor, CONFIG, the log, and the end of the process. */
+/**
+ * What commands of a worker's clients do beyond their thread: requests to the acceptor, CONFIG, the log, and the end of
+ * the process.
+ */
 
 import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';

@@ -27,7 +27,8 @@ export class WorkerDurability implements Durability {
       memory,
       files: systemFiles,
       clock: systemClock,
-      // This thread is woken too: the group commit has used up its registration, and replies that it held earlier wait for the wake-up.
+      // This thread is woken too: the group commit has used up its registration, and replies that it held earlier wait
+      // for the wake-up.
       ring: (waiter) => access.doorbells[waiter].ring(),
       syncedForAlways,
     });

@@ -29,7 +29,9 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps,
   });
 }
 
-/** Returns an executor for a RecordApplier, which journals nothing. Its clock is 0, so no key expires during the replay. */
+/**
+ * Returns an executor for a RecordApplier, which journals nothing. Its clock is 0, so no key expires during the replay.
+ */
 export function replayExecutor({ host, deps, access, scripting }: WorkerThread): Executor {
   // INFO counts only commands of clients
   const counters = new Float64Array(COUNTER_NAMES.length);

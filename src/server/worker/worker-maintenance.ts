@@ -11,9 +11,14 @@ const STUCK_MS = 1000;
 const DEFRAG_CHECK_MS = 100;
 
 export interface Maintenance {
-  /** Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more. */
+  /**
+   * Does some maintenance at the clock of the batch, and continues in the next event loop iteration if there is more.
+   */
   run(): void;
-  /** Runs maintenance in a millisecond and then wakes the worker, for commands that wait until the time of a shard is lowered. */
+  /**
+   * Runs maintenance in a millisecond and then wakes the worker, for commands that wait until the time of a shard is
+   * lowered.
+   */
   hurry(): void;
   /** Returns the interval in idle mode, chosen so that keys expire as punctually as under load. */
   idleMs(): number;

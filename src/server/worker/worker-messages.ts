@@ -8,7 +8,10 @@ import type { CoreToWorker } from '../threads/thread-messages.ts';
 import { endIfIdle } from './worker-end.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-/** Returns the worker's handlers for the acceptor's messages, keyed by `kind`. Features add their own through `WorkerPart.messages`. */
+/**
+ * Returns the worker's handlers for the acceptor's messages, keyed by `kind`. Features add their own through
+ * `WorkerPart.messages`.
+ */
 export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWorker> {
   const { host, clients, dispatcher, loader, control, durability, doorbell, featureParts } = worker;
   let unixServer: Server | null = null;

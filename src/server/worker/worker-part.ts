@@ -16,7 +16,10 @@ export interface WorkerPart {
   /** Handlers of the feature's own messages from the acceptor. */
   readonly messages?: Partial<MessageHandlers<ToWorker>>;
   readonly tasks?: readonly PeriodicTask[];
-  /** What CONFIG SET does after it has stored a new value, on the client's worker only. Each returns null, or why it is not possible. */
+  /**
+   * What CONFIG SET does after it has stored a new value, on the client's worker only. Each returns null, or why it is
+   * not possible.
+   */
   readonly onSetting?: { readonly [Name in SettingName]?: () => string | null };
   /** The values that CONFIG REWRITE writes in place of the current ones. */
   readonly rewrittenSettings?: Partial<SettingValues>;
@@ -40,6 +43,9 @@ export interface WorkerPart {
 
 /** What a worker needs of a feature. */
 export interface WorkerFeature extends FeatureDeclarations {
-  /** Creates the feature's part of a worker, loading its code with `import()`. Called if the feature is on, before the worker is ready. */
+  /**
+   * Creates the feature's part of a worker, loading its code with `import()`. Called if the feature is on, before the
+   * worker is ready.
+   */
   worker?(worker: WorkerThread): Promise<WorkerPart>;
 }

@@ -321,7 +321,10 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     });
   }
 
-  /** Makes the commands of all workers report the keys that they change. This is never switched off, which would need all latches. */
+  /**
+   * Makes the commands of all workers report the keys that they change. This is never switched off, which would need
+   * all latches.
+   */
   markAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
   }
@@ -383,7 +386,10 @@ export class WorkerThread implements ConnectionThread, TurnListener {
 
   // ---- event loop
 
-  /** Schedules delivery to this worker's own subscribers. Using the doorbell would cost as much as waking another thread. */
+  /**
+   * Schedules delivery to this worker's own subscribers. Using the doorbell would cost as much as waking another
+   * thread.
+   */
   private deliverSoon(): void {
     if (!this.deliversSoon) this.transport.afterTurn(this.deliverNow);
     this.deliversSoon = true;
@@ -396,8 +402,8 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   };
 
   /**
-   * Called when another thread has woken this one: a latch is free, a position is durable, or a ring, the event log or a kill word has
-   * news. Returns true if there is more to do.
+   * Called when another thread has woken this one: a latch is free, a position is durable, or a ring, the event log or
+   * a kill word has news. Returns true if there is more to do.
    */
   onWake(): boolean {
     this.transport.yieldToLoop();

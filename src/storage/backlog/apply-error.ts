@@ -1,5 +1,6 @@
 /**
- * The reason why a replica cannot apply its master's data, as all threads see it. Worker 0 writes it (src/features/replication/replica/apply-errors.ts).
+ * The reason why a replica cannot apply its master's data, as all threads see it. Worker 0 writes it
+ * (src/features/replication/replica/apply-errors.ts).
  *
  *   Int32 length of the text, 0 without an error │ Float64 offset │ text in ASCII
  */
@@ -41,7 +42,10 @@ export class ApplyError {
     return this.f64[OFFSET];
   }
 
-  /** Stores a text that is not empty. It is cut and made printable, because it quotes the master's bytes and INFO shows it. */
+  /**
+   * Stores a text that is not empty. It is cut and made printable, because it quotes the master's bytes and INFO shows
+   * it.
+   */
   set(text: string, offset: number): void {
     const line = text.slice(0, MAX_TEXT_BYTES).replace(/[^ -~]/g, '?');
     lockWord(this.i32, LOCK);

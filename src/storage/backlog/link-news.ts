@@ -1,6 +1,6 @@
 /**
- * What has happened to a replica's link, for threads that wait for it. Worker 0 writes it. Readers take no lock, because a thread of the program
- * around an embedded server can be terminated at any moment.
+ * What has happened to a replica's link, for threads that wait for it. Worker 0 writes it. Readers take no lock,
+ * because a thread of the program around an embedded server can be terminated at any moment.
  *
  *   Int32 version, progress, length of the text │ Float64 offset │ LinkEvents as JSON
  *

@@ -1,7 +1,8 @@
 /**
  * The connection of a replica to its master, as all threads see it. Worker 0 writes it.
  *
- * Invariant: any thread ends a connection by `reset`. Only `begin` leaves the state `none`, so the old connection cannot undo that.
+ * Invariant: any thread ends a connection by `reset`. Only `begin` leaves the state `none`, so the old connection
+ * cannot undo that.
  */
 import { LinkNews } from './link-news.ts';
 import { LINK, LINK_STATE_BYTES } from './replication-memory.ts';

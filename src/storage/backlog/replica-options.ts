@@ -8,7 +8,10 @@ export interface ReplicaOptions {
   takesMarkedEnd: boolean;
   /** True if it understands the id in +CONTINUE (`capa psync2`). */
   takesNewId: boolean;
-  /** True if it is a Skein, which reads every dialect and the wrapped records (`capa skein`). Other replicas are called foreign. */
+  /**
+   * True if it is a Skein, which reads every dialect and the wrapped records (`capa skein`). Other replicas are called
+   * foreign.
+   */
   isSkein: boolean;
   /** True if it understands the stream's dialect behind +FULLRESYNC and +CONTINUE (`capa dialect`). */
   takesDialect: boolean;

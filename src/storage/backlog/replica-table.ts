@@ -1,7 +1,9 @@
 /**
- * The replicas that are connected, for all threads: INFO, ROLE and WAIT read the table, the worker of each replica writes its entry.
+ * The replicas that are connected, for all threads: INFO, ROLE and WAIT read the table, the worker of each replica
+ * writes its entry.
  *
- * Invariant 1: an entry belongs to one worker from `claim` to `release`. Only the first cursor of a full synchronization is set by the acceptor.
+ * Invariant 1: an entry belongs to one worker from `claim` to `release`. Only the first cursor of a full
+ *              synchronization is set by the acceptor.
  * Invariant 2: entries are claimed and released, and cursors move, under the lock of the stream (stream-log.ts).
  */
 
@@ -29,7 +31,10 @@ const ACKED = 4;
 const ACKED_MS = 5;
 const SYNCED = 6;
 
-/** An index in the table and its owner. The index alone is not enough for other threads: it may belong to another replica by now. */
+/**
+ * An index in the table and its owner. The index alone is not enough for other threads: it may belong to another
+ * replica by now.
+ */
 export interface ReplicaRef {
   readonly index: number;
   /** The id of its connection. */
@@ -112,7 +117,10 @@ export class ReplicaTable {
     return this.stateOf(index) !== REPLICA_STATE.free && this.words.f64[this.doubleAt(index) + CLIENT] === client;
   }
 
-  /** Returns the position of the next byte that the replica gets. Everything from there on is kept. Returns Infinity if it has none yet. */
+  /**
+   * Returns the position of the next byte that the replica gets. Everything from there on is kept. Returns Infinity if
+   * it has none yet.
+   */
   cursor(index: number): number {
     return this.words.f64[this.doubleAt(index) + CURSOR];
   }
@@ -127,8 +135,8 @@ export class ReplicaTable {
   }
 
   /**
-   * Records an acknowledgement. `synced` is the offset up to which the replica's append-only file is synced, or -1 if it did not tell. Returns the
-   * lowest offset that is confirmed for the first time, or Infinity if there is none.
+   * Records an acknowledgement. `synced` is the offset up to which the replica's append-only file is synced, or -1 if
+   * it did not tell. Returns the lowest offset that is confirmed for the first time, or Infinity if there is none.
    */
   acknowledge(index: number, offset: number, synced: number, nowMs: number): number {
     const first = this.doubleAt(index);
@@ -183,7 +191,10 @@ export class ReplicaTable {
     return count;
   }
 
-  /** Counts the replicas that are online, apply the stream, and were heard within `maxLagSeconds`, counted in whole seconds as in Redis. */
+  /**
+   * Counts the replicas that are online, apply the stream, and were heard within `maxLagSeconds`, counted in whole
+   * seconds as in Redis.
+   */
   countGood(maxLagSeconds: number, nowMs: number): number {
     return this.all().filter(
       (one) => one.isOnline && !one.hasStopped && Math.floor((nowMs - one.ackedMs) / 1000) <= maxLagSeconds,

@@ -1,12 +1,14 @@
 /**
- * Shared memory of replication: the stream of changes for replicas, the ids of its history, and the replicas themselves.
+ * Shared memory of replication: the stream of changes for replicas, the ids of its history, and the replicas
+ * themselves.
  *
  *   control    lock, database │ positions │ ids │ feeding workers │ a master's positions │ replicas │ table of the chain
  *   pool       the blocks of the chain (native-free-shm/memory/block-chain.ts)
  *
  * A position is a *replication offset*: the number of bytes in the stream before it.
  *
- * Invariant 1: everything but the replicas is read and changed under the lock. It is taken after all latches, and held only to copy bytes.
+ * Invariant 1: everything but the replicas is read and changed under the lock. It is taken after all latches, and held
+ *              only to copy bytes.
  */
 import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
@@ -53,7 +55,9 @@ export interface ReplicationMemory {
   workers: number;
 }
 
-/** Creates the memory with the history `id`. The stream takes at most `maxBytes` from `pool`, or from a pool of its own. */
+/**
+ * Creates the memory with the history `id`. The stream takes at most `maxBytes` from `pool`, or from a pool of its own.
+ */
 export function createReplicationMemory(
   workers: number,
   id: string,

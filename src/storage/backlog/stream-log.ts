@@ -1,12 +1,13 @@
 /**
- * The replication stream: one log of the changes in all shards, as commands of a client. Each operation appends its records before it
- * releases its latches, so the order of the stream is that of the changes.
+ * The replication stream: one log of the changes in all shards, as commands of a client. Each operation appends its
+ * records before it releases its latches, so the order of the stream is that of the changes.
  *
  *      start                cursor of the slowest replica          head
  *   ─────┬──────────────────────────┬───────────────────────────────┬──────
  *        │ repl-backlog-size: for replicas that come back           │
  *
- * Invariant 1: an appender never waits for a reader. A reader that is too far behind finds that its bytes are gone (`read` returns -1).
+ * Invariant 1: an appender never waits for a reader. A reader that is too far behind finds that its bytes are gone
+ *              (`read` returns -1).
  * Invariant 2: the bytes of an operation are complete when the head passes them.
  */
 
@@ -37,7 +38,10 @@ function selectFrame(db: number): Buffer {
   return selectFrames[db];
 }
 
-/** One thread's access to the replication stream: it appends, reads, and keeps the history ids and the replicas' cursors. */
+/**
+ * One thread's access to the replication stream: it appends, reads, and keeps the history ids and the replicas'
+ * cursors.
+ */
 export class StreamLog extends ChainAppender {
   readonly replicas: ReplicaTable;
   readonly marks: StreamMarks;
@@ -84,8 +88,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Returns the first position to keep. An operation that is larger than the memory overwrites its own beginning: it succeeds, and all replicas need
-   * a snapshot.
+   * Returns the first position to keep. An operation that is larger than the memory overwrites its own beginning: it
+   * succeeds, and all replicas need a snapshot.
    */
   protected override keptFrom(): number {
     return Math.max(this.neededFrom(), this.end() - this.memory.blocks * this.memory.blockBytes * KEPT_SHARE);
@@ -141,7 +145,10 @@ export class StreamLog extends ChainAppender {
     this.hasAppended = true;
   }
 
-  /** True if this server is a master and records its changes. Without a latch, the answer holds only between `begin` and `commit`. */
+  /**
+   * True if this server is a master and records its changes. Without a latch, the answer holds only between `begin` and
+   * `commit`.
+   */
   get isRecording(): boolean {
     return this.isOpen && !this.follows;
   }
@@ -162,7 +169,9 @@ export class StreamLog extends ChainAppender {
     return position;
   }
 
-  /** True during a failover or a shutdown. The head must stand still then, so that a replica can have all of the stream. */
+  /**
+   * True during a failover or a shutdown. The head must stand still then, so that a replica can have all of the stream.
+   */
   get isEnding(): boolean {
     return this.failover !== FAILOVER.none || this.shutdownMs !== 0;
   }
@@ -172,7 +181,10 @@ export class StreamLog extends ChainAppender {
     if (!this.isEnding && this.replicas.all().length > 0) this.appendSignal(PING);
   }
 
-  /** True if a replica is so far behind that writes wait (repl-lag-limit). It reads without the lock; a stale answer is corrected by the next one. */
+  /**
+   * True if a replica is so far behind that writes wait (repl-lag-limit). It reads without the lock; a stale answer is
+   * corrected by the next one.
+   */
   get holdsWrites(): boolean {
     if (this.lagLimitBytes === 0) return false;
     const { f64, head, slowest } = this.words;
@@ -233,7 +245,9 @@ export class StreamLog extends ChainAppender {
     return this.words.i32[this.words.db];
   }
 
-  /** Returns the end of the stream, or null if changes are not recorded, so that the data has no position in a history. */
+  /**
+   * Returns the end of the stream, or null if changes are not recorded, so that the data has no position in a history.
+   */
   position(): StreamPosition | null {
     const { f64, head } = this.words;
     return this.locked(() => {
@@ -242,7 +256,10 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Makes this server a replica. It keeps its history, with which the new master may continue. All latches must be held. */
+  /**
+   * Makes this server a replica. It keeps its history, with which the new master may continue. All latches must be
+   * held.
+   */
   followMaster(): void {
     this.words.i32[this.words.follows] = 1;
   }
@@ -270,7 +287,10 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Makes this server a master, with the new history `id`. By default it keeps the dialect of its old master. All latches must be held. */
+  /**
+   * Makes this server a master, with the new history `id`. By default it keeps the dialect of its old master. All
+   * latches must be held.
+   */
   promote(id: string, dialect = this.dialect.name): void {
     this.link.reset();
     this.changeHistory(() => {
@@ -313,8 +333,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Lets the history of a master go on in another dialect, under the new `id`. Unless it `isForced`, nothing changes while a foreign replica is
-   * connected, which would need a snapshot. All latches must be held.
+   * Lets the history of a master go on in another dialect, under the new `id`. Unless it `isForced`, nothing changes
+   * while a foreign replica is connected, which would need a snapshot. All latches must be held.
    */
   changeDialect(dialect: PeerDialectName, id: string, isForced: boolean): void {
     this.changeHistory(() => {
@@ -426,7 +446,10 @@ export class StreamLog extends ChainAppender {
     return this.locked(() => this.words.f64[this.words.changed]);
   }
 
-  /** Asks the replicas for their offsets, for a client that waits until they have acknowledged `offset`, unless a GETACK follows it already. */
+  /**
+   * Asks the replicas for their offsets, for a client that waits until they have acknowledged `offset`, unless a GETACK
+   * follows it already.
+   */
   askFor(offset: number): void {
     const { f64, awaited, asked } = this.words;
     const isAsked = this.locked(() => {
@@ -436,20 +459,29 @@ export class StreamLog extends ChainAppender {
     if (!isAsked && !this.isEnding) this.appendSignal(GETACK);
   }
 
-  /** Asks replicas for their offsets, unless the stream ends with that question. Returns the answer of a replica that has all of the stream. */
+  /**
+   * Asks replicas for their offsets, unless the stream ends with that question. Returns the answer of a replica that
+   * has all of the stream.
+   */
   askForAll(): number {
     const { f64, head, asked } = this.words;
     const end = this.locked(() => (f64[asked] === f64[head] ? f64[head] : 0));
     return end > 0 ? end - GETACK.length : this.appendSignal(GETACK);
   }
 
-  /** Records that a replica has `offset`, and wakes clients that wait for it. `synced` is -1 if it did not tell what is on its disk. */
+  /**
+   * Records that a replica has `offset`, and wakes clients that wait for it. `synced` is -1 if it did not tell what is
+   * on its disk.
+   */
   acknowledge(index: number, offset: number, synced: number, nowMs: number): void {
     const { f64, awaited } = this.words;
     if (this.locked(() => this.replicas.acknowledge(index, offset, synced, nowMs) <= f64[awaited])) this.wakeWorkers();
   }
 
-  /** Lets a replica share a snapshot that was cut at `position`. Returns false if the stream behind it, or the replica, is gone. */
+  /**
+   * Lets a replica share a snapshot that was cut at `position`. Returns false if the stream behind it, or the replica,
+   * is gone.
+   */
   join(replica: ReplicaRef, position: number): boolean {
     return this.locked(() => {
       if (position < this.firstKept() || !this.replicas.isConnected(replica)) return false;
@@ -464,7 +496,10 @@ export class StreamLog extends ChainAppender {
     return this.words.ids.toString('latin1', 0, ID_DIGITS);
   }
 
-  /** A name that changes when the stream gets another id or begins anew. Replicas must then connect again, to learn of it. */
+  /**
+   * A name that changes when the stream gets another id or begins anew. Replicas must then connect again, to learn of
+   * it.
+   */
   get historyName(): string {
     return `${this.id}/${this.words.i32[this.words.era]}`;
   }
@@ -494,7 +529,10 @@ export class StreamLog extends ChainAppender {
     return { backlog, replicas: all - backlog };
   }
 
-  /** Lets a replica that has the history `id` up to `position` go on from there. Returns true if it can; its cursor then keeps what it needs. */
+  /**
+   * Lets a replica that has the history `id` up to `position` go on from there. Returns true if it can; its cursor then
+   * keeps what it needs.
+   */
   resume(index: number, id: string, position: number): boolean {
     return this.locked(() => {
       if (!this.keeps(id, position, this.replicas.isForeign(index))) return false;
@@ -534,8 +572,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Stops recording changes. So the history ends, and the next one gets the id `next`. Returns false if a replica, the change feed or a slot
-   * migration needs the stream. All latches must be held.
+   * Stops recording changes. So the history ends, and the next one gets the id `next`. Returns false if a replica, the
+   * change feed or a slot migration needs the stream. All latches must be held.
    */
   close(next: string): boolean {
     return this.locked(() => {
@@ -561,8 +599,8 @@ export class StreamLog extends ChainAppender {
   }
 
   /**
-   * Ends the history although it may have readers, because its last changes may never be committed. The next one gets the id `next`, and
-   * begins only after `endStandby`. All latches must be held.
+   * Ends the history although it may have readers, because its last changes may never be committed. The next one gets
+   * the id `next`, and begins only after `endStandby`. All latches must be held.
    */
   beginStandby(next: string): void {
     const { i32, f64, head, changed, isStandby } = this.words;
@@ -580,7 +618,10 @@ export class StreamLog extends ChainAppender {
     this.words.i32[this.words.isStandby] = 0;
   }
 
-  /** Sets the cursors of these replicas to the head, at the cut of a snapshot, and returns that position. All latches must be held. */
+  /**
+   * Sets the cursors of these replicas to the head, at the cut of a snapshot, and returns that position. All latches
+   * must be held.
+   */
   cut(replicas: readonly ReplicaRef[]): number {
     return this.locked(() => {
       const { i32, f64, db, head } = this.words;

@@ -1,6 +1,7 @@
 /**
- * Positions of the stream at which a transaction is known to begin, each with the database in force there. The stream itself cannot tell:
- * a value may look like commands. The change feed parses from the last mark to a client's position, and so checks it.
+ * Positions of the stream at which a transaction is known to begin, each with the database in force there. The stream
+ * itself cannot tell: a value may look like commands. The change feed parses from the last mark to a client's position,
+ * and so checks it.
  *
  *   memory (Float64)   feed-backlog-size │ marks ever made │ position of the next │ ring of: position, database
  *

@@ -1,6 +1,6 @@
 /**
- * Annotation lines of a journal file, except the batch headers (src/storage/journal/batch-header.ts): the first line, and the mark lines of
- * transactions over several shards. docs/internals/formats.md describes them.
+ * Annotation lines of a journal file, except the batch headers (src/storage/journal/batch-header.ts): the first line,
+ * and the mark lines of transactions over several shards. docs/internals/formats.md describes them.
  */
 import { crc32 } from 'node:zlib';
 
@@ -49,8 +49,8 @@ export function parseFileLine(bytes: Buffer): FileLineOutcome {
 const MARK_WORD = '#SKEIN-TX ';
 
 /**
- * Parses the mark lines at the start of `bytes`: one or more lines `#SKEIN-TX <start> <shard>:<end> …` with the same `start`. Returns
- * shard, end, shard, end …, or null if they do not have exactly this form.
+ * Parses the mark lines at the start of `bytes`: one or more lines `#SKEIN-TX <start> <shard>:<end> …` with the same
+ * `start`. Returns shard, end, shard, end …, or null if they do not have exactly this form.
  */
 export function parseMarks(bytes: Buffer, start: number): number[] | null {
   const parts: number[] = [];

@@ -65,8 +65,8 @@ export function readManifest(files: Files, path: string, ofRedis = false): Shard
 }
 
 /**
- * Parses a manifest. Errors name the line and contain Redis's message, because people search for it. With `ofRedis` it accepts a manifest
- * without increment, and the fence.
+ * Parses a manifest. Errors name the line and contain Redis's message, because people search for it. With `ofRedis` it
+ * accepts a manifest without increment, and the fence.
  */
 export function parseManifest(content: Buffer, ofRedis = false): ShardManifest {
   const manifest: ShardManifest = { base: null, increments: [] };

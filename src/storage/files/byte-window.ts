@@ -19,7 +19,10 @@ export class ByteWindow {
     this.buf = Buffer.alloc(Math.min(WINDOW_BYTES, this.size));
   }
 
-  /** Returns `length` bytes from `offset` on, or fewer at the end of the file or beyond 1 MiB. Valid until the next call. */
+  /**
+   * Returns `length` bytes from `offset` on, or fewer at the end of the file or beyond 1 MiB. Valid until the next
+   * call.
+   */
   view(offset: number, length: number): Buffer {
     length = Math.min(length, this.size - offset, WINDOW_BYTES);
     if (offset < this.start || offset + length > this.end) {

@@ -1,4 +1,7 @@
-/** The file of the commit log (src/storage/journal/commit-log.ts): creates it, and completes the files of the shards from it. */
+/**
+ * The file of the commit log (src/storage/journal/commit-log.ts): creates it, and completes the files of the shards
+ * from it.
+ */
 import { crc32 } from 'node:zlib';
 import { closeQuietly, type Files, OPEN, readFully, readWhole, removeQuietly, writeAllParts } from '../../env/files.ts';
 import { COMMIT_LOG_BYTES, ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
@@ -6,7 +9,10 @@ import { DamageError } from './damage.ts';
 import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
 import { readFileLine } from './journal-file.ts';
 
-/** Longer writes would make the kernel cache the file in long pieces, and each later sync would have to go through a whole one. */
+/**
+ * Longer writes would make the kernel cache the file in long pieces, and each later sync would have to go through a
+ * whole one.
+ */
 const FILL_BYTES = 4096;
 const ADVICE =
   `If an older version of Skein has run here since the crash, or the file was changed on purpose, move ${COMMIT_LOG} away. ` +
@@ -30,8 +36,8 @@ export function commitLogPath({ directory }: DataSetLocation): string {
 }
 
 /**
- * Creates an empty log in place of one that is not needed, and returns its descriptor. The caller syncs it and its directory before it is
- * used. Throws system errors.
+ * Creates an empty log in place of one that is not needed, and returns its descriptor. The caller syncs it and its
+ * directory before it is used. Throws system errors.
  */
 export function createCommitLog(location: DataSetLocation): number {
   const { files } = location;
@@ -50,20 +56,25 @@ export function createCommitLog(location: DataSetLocation): number {
 }
 
 /**
- * Writes what the files of the shards lack from the commit log, if there is one, and removes the log. Returns the number of bytes that
- * were missing. It can be repeated after a crash. Throws system errors, and DamageError before it changes anything.
+ * Writes what the files of the shards lack from the commit log, if there is one, and removes the log. Returns the
+ * number of bytes that were missing. It can be repeated after a crash. Throws system errors, and DamageError before it
+ * changes anything.
  */
 export function applyCommitLog(location: DataSetLocation, dataSet: DataSet): number {
   const { files } = location;
   const { copied, missingBytes } = readCommitLog(location, dataSet);
   for (const increment of copied) complete(files, increment);
-  // Recovery may cut the files next. Other bytes would follow there, so the log must not come back, also if an earlier start removed it.
+  // Recovery may cut the files next. Other bytes would follow there, so the log must not come back, also if an earlier
+  // start removed it.
   if (files.exists(commitLogPath(location))) files.remove(commitLogPath(location));
   files.syncDirectory(location.directory);
   return missingBytes;
 }
 
-/** Compares the commit log, if there is one, with the files of the shards, and changes nothing. Throws like `applyCommitLog`. */
+/**
+ * Compares the commit log, if there is one, with the files of the shards, and changes nothing. Throws like
+ * `applyCommitLog`.
+ */
 export function readCommitLog(
   location: DataSetLocation,
   { shards }: DataSet,
@@ -83,7 +94,10 @@ function incrementsOf(location: DataSetLocation, shard: number): Increment[] {
   });
 }
 
-/** Adds each valid entry of the log to the increment that it belongs to. Others are torn, partly overwritten, or of files that are gone. */
+/**
+ * Adds each valid entry of the log to the increment that it belongs to. Others are torn, partly overwritten, or of
+ * files that are gone.
+ */
 function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
   let at = log.indexOf(ENTRY_MAGIC);
   while (at >= 0 && at + ENTRY.bytes <= log.length) {
@@ -100,7 +114,10 @@ function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
   for (const { copies } of increments.flat()) copies.sort((a, b) => a.offset - b.offset);
 }
 
-/** Counts the bytes that a file lacks. A loss of power leaves them out or zero, so it throws DamageError for any other difference. */
+/**
+ * Counts the bytes that a file lacks. A loss of power leaves them out or zero, so it throws DamageError for any other
+ * difference.
+ */
 function countMissing(files: Files, { path, copies }: Increment): number {
   const fd = files.open(path, OPEN.read);
   try {
@@ -125,7 +142,10 @@ function countMissing(files: Files, { path, copies }: Increment): number {
   }
 }
 
-/** Writes all copies, also those that the file seems to have: after a failed sync the kernel may have them in its cache only. */
+/**
+ * Writes all copies, also those that the file seems to have: after a failed sync the kernel may have them in its cache
+ * only.
+ */
 function complete(files: Files, { path, copies }: Increment): void {
   const fd = files.open(path, OPEN.update);
   try {

@@ -1,6 +1,6 @@
 /**
- * The directory of a data set (`<dir>/<appenddirname>`): a manifest with the number of shards (rule "shards belong to the data set"), and a
- * directory for each shard, which a stock redis-server can load.
+ * The directory of a data set (`<dir>/<appenddirname>`): a manifest with the number of shards
+ * (rule "shards belong to the data set"), and a directory for each shard, which a stock redis-server can load.
  *
  *   skein.manifest                        format, number of shards, id                            replaced as a whole
  *   shard-0/appendonly.aof.manifest       names the files in order (aof-manifest.ts)              replaced as a whole
@@ -11,9 +11,9 @@
  *   appendonly.aof.manifest               stops a Redis server from starting here (redis-fence.ts)
  *
  * Invariant 1: a manifest names a file only after the file's content and name are on stable storage.
- * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the directory has other
- *              files, moved into it piece by piece, skein.manifest last. A start completes an interrupted move. Remains of an interrupted
- *              creation are removed by the next one.
+ * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the
+ *              directory has other files, moved into it piece by piece, skein.manifest last. A start completes an
+ *              interrupted move. Remains of an interrupted creation are removed by the next one.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, readWhole, removeQuietly, replaceFile } from '../../env/files.ts';
@@ -96,7 +96,9 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
   return { shards: Number(match[3]), id: match[4] };
 }
 
-/** Reads the data set's manifest. Returns null if there is no complete data set. Throws DamageError and DataSetError. */
+/**
+ * Reads the data set's manifest. Returns null if there is no complete data set. Throws DamageError and DataSetError.
+ */
 export function readDataSet(location: DataSetLocation): DataSet | null {
   const path = `${location.directory}/${TOP_MANIFEST}`;
   adoptFinished(location);
@@ -113,8 +115,9 @@ export function createDataSet(location: DataSetLocation, shards: number, isStrip
 }
 
 /**
- * Creates a data set, empty or with the state from `source` as its bases, and replaces an existing one. A crash leaves the old one or the
- * new one. Other files in the directory stay. `starts` has the position of each shard's first record if journals were open before; else 0.
+ * Creates a data set, empty or with the state from `source` as its bases, and replaces an existing one. A crash leaves
+ * the old one or the new one. Other files in the directory stay. `starts` has the position of each shard's first record
+ * if journals were open before; else 0.
  */
 export function replaceDataSet(
   location: DataSetLocation,
@@ -145,7 +148,9 @@ export function finishReplacing(
   return dataSet;
 }
 
-/** Returns true if a complete data set is not moved to its final path yet. Only the next start may complete the move. */
+/**
+ * Returns true if a complete data set is not moved to its final path yet. Only the next start may complete the move.
+ */
 export function isHalfMoved({ files, directory }: DataSetLocation): boolean {
   return files.exists(`${directory}.making/${TOP_MANIFEST}`) && !files.exists(`${directory}/${TOP_MANIFEST}`);
 }
@@ -189,8 +194,8 @@ export function beginMaking({ files, directory }: DataSetLocation, shards: numbe
 }
 
 /**
- * Completes the data set of `beginMaking` and moves it to its final path. `bases` has the base of each shard, which must be in its directory and on
- * stable storage. Returns where the previous data set is now (`aside`).
+ * Completes the data set of `beginMaking` and moves it to its final path. `bases` has the base of each shard, which
+ * must be in its directory and on stable storage. Returns where the previous data set is now (`aside`).
  */
 export function finishMaking(
   location: DataSetLocation,
@@ -241,8 +246,8 @@ function writeBases(
 }
 
 /**
- * Moves a complete data set from its working name to its final path. Moves an existing one into a directory of its own and returns that. After a
- * crash at any step `adoptFinished` starts again and finds what is left to move.
+ * Moves a complete data set from its working name to its final path. Moves an existing one into a directory of its own
+ * and returns that. After a crash at any step `adoptFinished` starts again and finds what is left to move.
  */
 function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string | null {
   const { files, directory, parent } = location;
@@ -259,7 +264,8 @@ function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string |
   const old = present.filter((name) => {
     if (name === TOP_MANIFEST || name === COMMIT_LOG) return true;
     if (name === TAKEN_OVER) return incoming.has(name) || present.includes(TOP_MANIFEST);
-    // A shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was moved here.
+    // A shard directory is old if the new data set still has one of that name to move, or has fewer shards; else it was
+    // moved here.
     const index = /^shard-(\d+)$/.exec(name)?.[1];
     return index !== undefined && (incoming.has(name) || Number(index) >= shards);
   });
@@ -295,8 +301,8 @@ function refuseShards({ files, directory }: DataSetLocation): void {
 }
 
 /**
- * Removes what rewrites left in a shard's directory: temporary files, and journal files that its manifest does not name. First syncs the
- * directory, so that a power loss cannot bring an older manifest back.
+ * Removes what rewrites left in a shard's directory: temporary files, and journal files that its manifest does not
+ * name. First syncs the directory, so that a power loss cannot bring an older manifest back.
  */
 export function sweepShard(location: DataSetLocation, shard: number): void {
   const { files, prefix } = location;

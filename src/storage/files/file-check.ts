@@ -1,6 +1,6 @@
 /**
- * Checks files of a data set for `skein check`: journals and bases of Skein, append-only files and manifests of Redis, RDB files. Only
- * reads.
+ * Checks files of a data set for `skein check`: journals and bases of Skein, append-only files and manifests of Redis,
+ * RDB files. Only reads.
  */
 import { basename, dirname } from 'node:path';
 import { type Files, readWhole } from '../../env/files.ts';
@@ -44,7 +44,10 @@ export interface FileTask {
   isLast: boolean;
 }
 
-/** Returns the task for a file or, if it is a manifest, its result and the tasks for what it names. Throws system errors. */
+/**
+ * Returns the task for a file or, if it is a manifest, its result and the tasks for what it names. Throws system
+ * errors.
+ */
 export function planCheck(files: Files, path: string): (CheckedFile | FileTask)[] {
   if (basename(path) === TOP_MANIFEST) return planDataSet(files, path);
   if (path.endsWith('.manifest')) return planManifest(files, path);

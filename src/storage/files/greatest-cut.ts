@@ -1,6 +1,6 @@
 /**
- * Computes the cut for recovery: the latest position in each shard such that every transaction over several shards is kept or lost as a
- * whole (rule "consistent cut"). Pure.
+ * Computes the cut for recovery: the latest position in each shard such that every transaction over several shards is
+ * kept or lost as a whole (rule "consistent cut"). Pure.
  */
 import { ADVICE_FOR_DIRECTORIES } from './damage.ts';
 import type { ScanResult } from './scan.ts';
@@ -9,8 +9,8 @@ import type { ScanResult } from './scan.ts';
 export class LostDurableDataError extends Error {}
 
 /**
- * Returns the cut of each shard. Repeats: if a kept part belongs to a transaction whose end another shard lacks, cuts before that part. It cuts
- * only where a transaction forces it, so the result is the greatest consistent cut.
+ * Returns the cut of each shard. Repeats: if a kept part belongs to a transaction whose end another shard lacks, cuts
+ * before that part. It cuts only where a transaction forces it, so the result is the greatest consistent cut.
  */
 export function greatestCut(scans: readonly ScanResult[]): number[] {
   const cut = scans.map((scan) => scan.end);

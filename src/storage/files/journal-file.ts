@@ -1,8 +1,8 @@
 /**
  * Creates journal files: increments, which records are appended to, and bases, which hold a state as records.
  *
- * Invariant 1: files that these functions return are on stable storage, content and name, unless the comment says otherwise. So a
- *              manifest may name them.
+ * Invariant 1: files that these functions return are on stable storage, content and name, unless the comment says
+ *              otherwise. So a manifest may name them.
  */
 import { closeQuietly, type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
 import { random32 } from '../../env/random.ts';
@@ -35,7 +35,10 @@ export function createIncrement(order: FileOrder): NewFile {
   return createFile(order, incrementFileName(order.prefix, order.sequence));
 }
 
-/** Creates the empty file of an increment whose first position is not known yet. Only its name is synced. Returns the descriptor. */
+/**
+ * Creates the empty file of an increment whose first position is not known yet. Only its name is synced. Returns the
+ * descriptor.
+ */
 export function prepareIncrement({
   files,
   directory,
@@ -101,8 +104,8 @@ export function createBaseMemory(): JournalMemory {
 }
 
 /**
- * Writes a base: the records of a state, through a private journal, so that its batches are checked like all others. An empty batch
- * marks its end; a base without it is damaged.
+ * Writes a base: the records of a state, through a private journal, so that its batches are checked like all others. An
+ * empty batch marks its end; a base without it is damaged.
  */
 export class BaseWriter {
   /** Takes the records. Call `next` after each. */

@@ -1,11 +1,13 @@
 /**
- * Recovery of a data set: scans all shards, computes the greatest consistent cut, cuts the files there and opens them for appending.
+ * Recovery of a data set: scans all shards, computes the greatest consistent cut, cuts the files there and opens them
+ * for appending.
  *
  * After a crash at any point the next recovery computes the same cut (rule "consistent cut"), because of this order:
  *   0 commit log          what a loss of power has taken from the files is put back (commit-log-file.ts)
  *   1 scan, cut, checks   nothing is changed; if the start is refused, the files are as after step 0
- *   2 truncate and sync   file by file, the last one of a shard first. What is cut off belongs to no kept transaction. The increment before
- *                         the last one is synced too, because an interrupted rewrite may not have done so
+ *   2 truncate and sync   file by file, the last one of a shard first. What is cut off belongs to no kept transaction.
+ *                         The increment before the last one is synced too, because an interrupted rewrite may not have
+ *                         done so
  *   3 replay              by the caller (replay.ts), each shard on any thread
  *   4 append              after step 2 is done for all shards
  */
@@ -52,7 +54,10 @@ export function recoverShards(location: DataSetLocation, dataSet: DataSet, optio
   return cutShards(location, scanAll(location, dataSet), options);
 }
 
-/** Runs only step 1: returns for each shard the files that a start would replay, and changes nothing. Throws like recoverShards. */
+/**
+ * Runs only step 1: returns for each shard the files that a start would replay, and changes nothing. Throws like
+ * recoverShards.
+ */
 export function filesToReplay(location: DataSetLocation, dataSet: DataSet): RecoveredShard['files'][] {
   const scans = scanAll(location, dataSet);
   const cut = safeCut(scans);

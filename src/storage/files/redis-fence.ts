@@ -1,7 +1,8 @@
 /**
- * Keeps Redis and Valkey from starting in a directory whose current data they cannot see. They would come up empty, or with the data that Skein
- * once took over. Since version 7 they read `<appenddirname>/<appendfilename>.manifest` at each start, also with `appendonly no`, and at a
- * line that they do not understand they print it and end. The fence is such a line.
+ * Keeps Redis and Valkey from starting in a directory whose current data they cannot see. They would come up empty, or
+ * with the data that Skein once took over. Since version 7 they read
+ * `<appenddirname>/<appendfilename>.manifest` at each start, also with `appendonly no`, and at a line that they do not
+ * understand they print it and end. The fence is such a line.
  */
 import { readWhole, replaceFile } from '../../env/files.ts';
 import { FENCE_MARK, manifestFileName } from './aof-manifest.ts';

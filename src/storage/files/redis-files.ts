@@ -1,12 +1,13 @@
 /**
- * Finds the data files of a Redis server, and checks whether they are still those that were taken over. They are only read, except that the
- * manifest gets a first line (redis-fence.ts).
+ * Finds the data files of a Redis server, and checks whether they are still those that were taken over. They are only
+ * read, except that the manifest gets a first line (redis-fence.ts).
  *
  *   <dir>/<appenddirname>/<appendfilename>.manifest     Redis 7: a base (RDB, records, or both) and increments
  *   <dir>/<appendfilename>                              before Redis 7: records, perhaps after an RDB preamble
  *   <dir>/<dbfilename>                                  a snapshot, if there is no append-only file
  *
- * Invariant 1: a data set beside Redis files has a file `skein.taken-over`, which describes them as they were when it was created.
+ * Invariant 1: a data set beside Redis files has a file `skein.taken-over`, which describes them as they were when it
+ *              was created.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
@@ -70,7 +71,10 @@ function filesOf(location: DataSetLocation, path: string): RedisFile[] {
   });
 }
 
-/** Returns the path of a file. An interrupted upgrade of Redis may have named the old single file in the manifest before moving it. */
+/**
+ * Returns the path of a file. An interrupted upgrade of Redis may have named the old single file in the manifest before
+ * moving it.
+ */
 function locate({ files, directory, parent, prefix }: DataSetLocation, name: string): string {
   const inside = `${directory}/${name}`;
   const outside = `${parent}/${prefix}`;
@@ -78,8 +82,8 @@ function locate({ files, directory, parent, prefix }: DataSetLocation, name: str
 }
 
 /**
- * Returns the contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end and name of each. Empty if
- * there are none. Moving or copying the files does not change it.
+ * Returns the contents of `skein.taken-over` for the Redis files in the data set's directory: size, checksum of the end
+ * and name of each. Empty if there are none. Moving or copying the files does not change it.
  */
 export function describeRedisFiles(location: DataSetLocation): Buffer {
   const { files, directory, prefix } = location;

@@ -1,6 +1,6 @@
 /**
- * Reads the records of journal files in order and passes them to a callback. Recovery must have checked and cut the files: a record that
- * cannot be parsed is a DamageError.
+ * Reads the records of journal files in order and passes them to a callback. Recovery must have checked and cut the
+ * files: a record that cannot be parsed is a DamageError.
  */
 import { type Files, OPEN, readFully } from '../../env/files.ts';
 import { Args } from '../../resp/args.ts';
@@ -18,8 +18,8 @@ const LATER = -100;
 
 export interface ReplayHandler {
   /**
-   * Applies a record, which begins at `offset` of its file. `args` is valid during the call. SELECT, MULTI and EXEC are not passed on.
-   * Returns false if it cannot be applied now; it is then passed again after a step.
+   * Applies a record, which begins at `offset` of its file. `args` is valid during the call. SELECT, MULTI and EXEC are
+   * not passed on. Returns false if it cannot be applied now; it is then passed again after a step.
    */
   apply(db: number, args: Args, offset: number): boolean;
   /** Called for MULTI (`opens`) and EXEC. */

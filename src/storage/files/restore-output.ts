@@ -1,4 +1,7 @@
-/** Writes a snapshot as one RESTORE command per key. Under the latch it only notes where entries begin; `flushIfLarge` does the work. */
+/**
+ * Writes a snapshot as one RESTORE command per key. Under the latch it only notes where entries begin; `flushIfLarge`
+ * does the work.
+ */
 
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { OWN_DIALECT } from '../keyspace/rdb/dialects.ts';

@@ -1,15 +1,16 @@
 /**
- * Checks the journal files of a shard without knowing any command: are they whole, where do they end, and which transactions over several
- * shards are after the last recorded durable position? Depends only on the bytes, so shards can be scanned in any order on any thread.
+ * Checks the journal files of a shard without knowing any command: are they whole, where do they end, and which
+ * transactions over several shards are after the last recorded durable position? Depends only on the bytes, so shards
+ * can be scanned in any order on any thread.
  *
  * The position and the checksum of every batch are checked. A batch that fails is
  *   damage     in any file but the last two, or if a valid batch follows, or before a recorded durable position  ⇒ DamageError
  *   torn tail  at the end of the last file, as a crash during a write leaves it                                  ⇒ the scan ends there
  * Nothing is changed in either case. Two more cases are torn tails, if no recorded durable position is after them:
- *   - A power loss may keep later pages of unsynced bytes and lose earlier ones. So valid batches may follow a batch with a lost page,
- *     which shows as a sector of zeros.
- *   - If a rewrite has just begun the last increment, the one before it may not be synced yet and lack its end, or everything. The last
- *     increment is then ignored.
+ *   - A power loss may keep later pages of unsynced bytes and lose earlier ones. So valid batches may follow a batch
+ *     with a lost page, which shows as a sector of zeros.
+ *   - If a rewrite has just begun the last increment, the one before it may not be synced yet and lack its end, or
+ *     everything. The last increment is then ignored.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN } from '../../env/files.ts';
@@ -63,7 +64,10 @@ export interface ScanResult {
   unbegun: boolean;
 }
 
-/** Scans the files of a shard. `shardFiles` has the base, if there is one, then the increments in order. Throws DamageError and system errors. */
+/**
+ * Scans the files of a shard. `shardFiles` has the base, if there is one, then the increments in order. Throws
+ * DamageError and system errors.
+ */
 export function scanShard(files: Files, shardFiles: ShardFile[], shard: number, shards: number): ScanResult {
   return runToEnd(scanSteps(files, shardFiles, shard, shards));
 }
@@ -160,7 +164,10 @@ class FileScan {
     result.tornBytes = this.window.size - this.offset;
   }
 
-  /** Ignores this file because the one before it lacks records. Throws if a durable position shows that the records were on disk. */
+  /**
+   * Ignores this file because the one before it lacks records. Throws if a durable position shows that the records were
+   * on disk.
+   */
   private drop(): void {
     const { result } = this;
     const before = result.files[result.endFile];
@@ -198,7 +205,10 @@ class FileScan {
     this.offset = bytes;
   }
 
-  /** Returns true if the file was named, but nothing of it reached the disk, not even its first line. Then no record in it was durable. */
+  /**
+   * Returns true if the file was named, but nothing of it reached the disk, not even its first line. Then no record in
+   * it was durable.
+   */
   private isUnbegun(): boolean {
     const { size } = this.window;
     const head = this.window.view(0, Math.min(MAX_FILE_LINE_BYTES, size));
@@ -262,7 +272,9 @@ class FileScan {
     this.result.parts.push({ start: this.position, file: this.index, offset: this.offset, ends });
   }
 
-  /** Raises `safe`. Transactions before a durable position are whole in every shard. Only how far they reach is kept. */
+  /**
+   * Raises `safe`. Transactions before a durable position are whole in every shard. Only how far they reach is kept.
+   */
   private raiseSafe(safe: number): void {
     const { result } = this;
     result.safe = safe;
@@ -283,7 +295,10 @@ class FileScan {
     return firstValid < 0 || this.hasLostSector(this.offset, firstValid);
   }
 
-  /** Looks for valid batches from `offset` on. Returns where the first one is (-1 if none), and the greatest durable position they record. */
+  /**
+   * Looks for valid batches from `offset` on. Returns where the first one is (-1 if none), and the greatest durable
+   * position they record.
+   */
   private behind(offset: number): { firstValid: number; safe: number } {
     let firstValid = -1;
     let { safe } = this.result;

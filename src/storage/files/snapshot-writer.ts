@@ -1,9 +1,10 @@
 /**
- * Writes the keys of shards as they were at the cut of a snapshot, while the server goes on. Walks each shard through its snapshot
- * copy in slices of 50 µs under the latch, and passes the bytes on between them.
+ * Writes the keys of shards as they were at the cut of a snapshot, while the server goes on. Walks each shard through
+ * its snapshot copy in slices of 50 µs under the latch, and passes the bytes on between them.
  *
  * Invariant 1: while the latch is held nothing is passed to the sink, and nothing waits.
- * Invariant 2: entries that the walk returns, and all handles in them, belong to the snapshot and stay valid between slices.
+ * Invariant 2: entries that the walk returns, and all handles in them, belong to the snapshot and stay valid between
+ *              slices.
  */
 
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
@@ -46,7 +47,10 @@ export interface SnapshotPace {
   uptimeMs(): number;
   /** Sleeps while a latch is busy. */
   nap(): void;
-  /** Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end the snapshot. */
+  /**
+   * Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end
+   * the snapshot.
+   */
   afterSlice(keys: number): void;
   /** Returns true if every key is followed by a delay. Then a slice is one key. */
   isSlow(): boolean;

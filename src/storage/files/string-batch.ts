@@ -2,7 +2,8 @@
  * Collects strings from a file and stores them in a shard together, after prefetching the memory that their
  * look-ups need. The caller has the latch.
  *
- * Invariant 1: only offsets and integers are kept here. The bytes of keys and values must stay in the buffer until `put`.
+ * Invariant 1: only offsets and integers are kept here. The bytes of keys and values must stay in the buffer until
+ *              `put`.
  */
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { writeInteger } from '../../resp/numbers.ts';
@@ -65,7 +66,9 @@ export class StringBatch {
     return this.count;
   }
 
-  /** Stores all strings in database `db`, with `clock` as access clock, and empties the batch. Returns a PUT outcome. */
+  /**
+   * Stores all strings in database `db`, with `clock` as access clock, and empties the batch. Returns a PUT outcome.
+   */
   put(db: number, buf: Buffer, clock: number): number {
     const { ks, count } = this;
     if (count === 0) return PUT.ok;

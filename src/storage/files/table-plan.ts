@@ -1,10 +1,10 @@
 /**
- * Creates the buckets of hash tables before the keys of a file are loaded, for the number of keys that the file announces. A table that
- * grows during the load would touch every entry again with each doubling, and wait for memory.
+ * Creates the buckets of hash tables before the keys of a file are loaded, for the number of keys that the file
+ * announces. A table that grows during the load would touch every entry again with each doubling, and wait for memory.
  *
- * A file may hold the keys of all shards mixed, or of one shard after the other (then each section has its own number), or of some
- * shards, if it was written with another number of shards. So the first keys of a section decide: shards without one of them get no
- * buckets.
+ * A file may hold the keys of all shards mixed, or of one shard after the other (then each section has its own number),
+ * or of some shards, if it was written with another number of shards. So the first keys of a section decide: shards
+ * without one of them get no buckets.
  */
 import type { Keyspace } from '../keyspace/keyspace.ts';
 

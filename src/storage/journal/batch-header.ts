@@ -1,5 +1,6 @@
 /**
- * The line before every batch of records in a journal file (docs/internals/formats.md). Redis skips lines that begin with #.
+ * The line before every batch of records in a journal file (docs/internals/formats.md). Redis skips lines that begin
+ * with #.
  *
  *   #SKEIN <shard> <end> <bytes> <safe> <mark|-> <crc>\r\n
  *
@@ -7,7 +8,8 @@
  * `bytes`  record bytes that follow the line
  * `safe`   durable position of the shard when the batch was written
  * `mark`   offset of the mark lines, if the batch begins with a part of a transaction over several shards; else `-`
- * `crc`    CRC-32 as 8 lower-case digits: of the line up to the blank before it, then of the record bytes, seeded with the file's salt
+ * `crc`    CRC-32 as 8 lower-case digits: of the line up to the blank before it, then of the record bytes, seeded with
+ *          the file's salt
  */
 import { crc32 } from 'node:zlib';
 import { writeDecimal, writeHex32 } from './decimal.ts';
@@ -23,7 +25,9 @@ export const MAX_HEADER_BYTES = 128;
 /** The bytes from the blank before the checksum to the end of the line. */
 const CRC_FIELD_BYTES = 10;
 
-/** Writes the header up to the blank before its checksum. Returns the index behind it. `mark` is -1 if there is none. */
+/**
+ * Writes the header up to the blank before its checksum. Returns the index behind it. `mark` is -1 if there is none.
+ */
 export function writeHeaderFields(
   bytes: Buffer,
   shard: number,
@@ -76,8 +80,8 @@ export interface BatchHeader {
 const HEADER_SHAPE = /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (-|\d{1,16}) ([0-9a-f]{8})\r\n/;
 
 /**
- * Parses the header at `start`. Returns null if the bytes there do not have exactly this form. If the file is long enough, `bytes` must have
- * MAX_HEADER_BYTES from there.
+ * Parses the header at `start`. Returns null if the bytes there do not have exactly this form. If the file is long
+ * enough, `bytes` must have MAX_HEADER_BYTES from there.
  */
 export function parseHeader(bytes: Buffer, start: number, limit: number): BatchHeader | null {
   const match = HEADER_SHAPE.exec(bytes.toString('latin1', start, Math.min(limit, start + MAX_HEADER_BYTES)));

@@ -1,14 +1,16 @@
 /**
- * The commit log lets a group commit wait for the disk once, however many shards have new records. It gets a copy of the newest bytes of
- * their files, and only it is synced. The files follow once a second or when the log is full; then the log begins at offset 0 again.
- * After a loss of power a start completes the files from it (src/storage/files/commit-log-file.ts).
+ * The commit log lets a group commit wait for the disk once, however many shards have new records. It gets a copy of
+ * the newest bytes of their files, and only it is synced. The files follow once a second or when the log is full; then
+ * the log begins at offset 0 again. After a loss of power a start completes the files from it
+ * (src/storage/files/commit-log-file.ts).
  *
  *   entry   | magic | CRC-32 | shard | length | offset in the shard's file, a double | bytes of that file … |     little-endian
  *
- * The checksum covers everything behind it. It is seeded with the salt of the shard's file, so an entry fits no other file.
- * The log has a fixed size and is overwritten in place, so a sync has no metadata to write.
+ * The checksum covers everything behind it. It is seeded with the salt of the shard's file, so an entry fits no other
+ * file. The log has a fixed size and is overwritten in place, so a sync has no metadata to write.
  *
- * Invariant 1: every valid entry is a true copy, also one of an earlier pass. So a reader needs neither an order nor an end.
+ * Invariant 1: every valid entry is a true copy, also one of an earlier pass. So a reader needs neither an order nor an
+ *              end.
  * Invariant 2: the bytes of a shard's file before `durableBytes` are on stable storage, in the file or in the log.
  * Invariant 3: only the thread that has GLOBAL.round uses the log.
  */
@@ -47,8 +49,9 @@ export class CommitLog {
   }
 
   /**
-   * Copies the files of `shards`, each from its `durableBytes` up to `ends[shard]`, into the log. The caller then syncs `fd`. Returns false
-   * if it has to sync the files instead: there is no log yet, the bytes are too many or too old, or the copy has failed.
+   * Copies the files of `shards`, each from its `durableBytes` up to `ends[shard]`, into the log. The caller then syncs
+   * `fd`. Returns false if it has to sync the files instead: there is no log yet, the bytes are too many or too old, or
+   * the copy has failed.
    */
   append(shards: readonly number[], ends: Float64Array, monotonicMs: number): boolean {
     const { i32, f64, words } = this;

@@ -1,8 +1,9 @@
 /**
- * The logic of the journal thread (workers/journal.ts): when group commits are due, and new attempts after failed writes. One object per
- * process.
+ * The logic of the journal thread (workers/journal.ts): when group commits are due, and new attempts after failed
+ * writes. One object per process.
  *
- * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is slow or broken.
+ * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is slow or
+ *              broken.
  */
 import { GroupCommit, type GroupCommitDeps } from './group-commit.ts';
 import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';
@@ -22,7 +23,10 @@ export interface CommitterDeps extends GroupCommitDeps {
   report: (report: JournalReport) => void;
 }
 
-/** Schedules group commits and retries failed writes. The journal thread calls `tick` in a loop, and `finish` at the end. */
+/**
+ * Schedules group commits and retries failed writes. The journal thread calls `tick` in a loop, and `finish` at the
+ * end.
+ */
 export class Committer {
   private readonly deps: CommitterDeps;
   private readonly i32: Int32Array;
@@ -42,7 +46,9 @@ export class Committer {
     return this.groupCommit.control.state;
   }
 
-  /** Runs a group commit if one is requested or due. Returns how long the thread may sleep, in ms, unless it is woken. */
+  /**
+   * Runs a group commit if one is requested or due. Returns how long the thread may sleep, in ms, unless it is woken.
+   */
   tick(): number {
     const now = this.deps.clock.uptimeMs();
     const wanted = Atomics.exchange(this.i32, GLOBAL.syncWanted, 0) === 1;

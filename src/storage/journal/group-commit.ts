@@ -3,8 +3,8 @@
  *
  *   capture the heads ─► write everything before them to the files ─► fsync ─► store the durable positions ─► wake waiting threads
  *
- * The journal thread runs rounds. Workers whose clients wait for a sync also do, while fsync is fast: then waking another thread takes
- * longer than the fsync. One object per thread; GLOBAL.round is the lock.
+ * The journal thread runs rounds. Workers whose clients wait for a sync also do, while fsync is fast: then waking
+ * another thread takes longer than the fsync. One object per thread; GLOBAL.round is the lock.
  *
  * A round syncs the files of shards that have new records since their last sync, if
  * - the policy is `always`, or
@@ -12,16 +12,19 @@
  * - a thread has requested it (requestSyncOf), or
  * - a transaction over several shards has written to the shard since, and some shard needs syncs at all.
  *
- * Unless a second has passed, it syncs the commit log instead of these files, if there is one and their new bytes fit (commit-log.ts). A round
- * that syncs files also syncs all those that have entries in the log.
+ * Unless a second has passed, it syncs the commit log instead of these files, if there is one and their new bytes fit
+ * (commit-log.ts). A round that syncs files also syncs all those that have entries in the log.
  *
- * Invariant 1: no transaction is cut by the heads of a round. A shard that is left out has no transaction part since its last sync. So
- *              after a loss of power, recovery finds a cut that includes all durable positions (rule "consistent cut").
+ * Invariant 1: no transaction is cut by the heads of a round. A shard that is left out has no transaction part since
+ *              its last sync. So after a loss of power, recovery finds a cut that includes all durable positions
+ *              (rule "consistent cut").
  * Invariant 2: durable positions move after all syncs of the round have succeeded.
- * Invariant 3: after a failed fsync, no fsync is tried again and no durable position moves (rule "a failed fsync is final").
- * Invariant 4: a round releases the lock first and takes the set of waiting threads afterwards. A thread that registers and then finds the
- *              lock taken will be woken; if the lock is free, it must request a round (rule "register, then check again"). After a failed
- *              fsync the waiting threads are woken at once, and find the error in the state.
+ * Invariant 3: after a failed fsync, no fsync is tried again and no durable position moves
+ *              (rule "a failed fsync is final").
+ * Invariant 4: a round releases the lock first and takes the set of waiting threads afterwards. A thread that registers
+ *              and then finds the lock taken will be woken; if the lock is free, it must request a round
+ *              (rule "register, then check again"). After a failed fsync the waiting threads are woken at once, and
+ *              find the error in the state.
  */
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';
@@ -84,8 +87,8 @@ export class GroupCommit {
   }
 
   /**
-   * Waits for the lock, then runs a round. `due` means that a second has passed; `all` syncs every shard. Returns false if it failed; see
-   * JournalControl.state.
+   * Waits for the lock, then runs a round. `due` means that a second has passed; `all` syncs every shard. Returns false
+   * if it failed; see JournalControl.state.
    */
   run(due: boolean, all: boolean): boolean {
     while (!this.take()) this.control.nap();
@@ -93,8 +96,8 @@ export class GroupCommit {
   }
 
   /**
-   * Runs a round on a worker's own thread if the last fsync was fast and no other thread runs one. The worker blocks meanwhile. If the
-   * disk becomes slow, that happens to one worker once.
+   * Runs a round on a worker's own thread if the last fsync was fast and no other thread runs one. The worker blocks
+   * meanwhile. If the disk becomes slow, that happens to one worker once.
    */
   runIfFast(): void {
     const last = this.f64[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs];
@@ -221,7 +224,9 @@ export class GroupCommit {
     return promised && words.loadPosition(words.lastPart) >= syncedTo;
   }
 
-  /** Syncs the files of these shards, or `fds` in their place. Returns false if one failed; then no sync is tried again. */
+  /**
+   * Syncs the files of these shards, or `fds` in their place. Returns false if one failed; then no sync is tried again.
+   */
   private sync(shards: readonly number[], fds = shards.map((shard) => this.fdOf(shard))): boolean {
     if (shards.length === 0) return true;
     const { clock } = this.deps;

@@ -1,10 +1,10 @@
 /**
- * All journals of the process, as one thread uses them: state of the disk, policies, requests for syncs, change of files. The words are in
- * the global area of journal-memory.ts.
+ * All journals of the process, as one thread uses them: state of the disk, policies, requests for syncs, change of
+ * files. The words are in the global area of journal-memory.ts.
  *
- * Invariant 1: a thread that waits for a durable position registers *first* and reads the position *again* afterwards. A group commit
- *              stores positions first and reads the waiting threads afterwards. So one of the two sees the other (rule "register, then
- *              check again").
+ * Invariant 1: a thread that waits for a durable position registers *first* and reads the position *again* afterwards.
+ *              A group commit stores positions first and reads the waiting threads afterwards. So one of the two sees
+ *              the other (rule "register, then check again").
  */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { closeQuietly, errnoOf, errnoText, type Files, isNoSpace } from '../../env/files.ts';
@@ -67,8 +67,8 @@ export class JournalControl {
   }
 
   /**
-   * Sets the policy of a shard. Changes to or from `none` need the shard's latch, because an operation is either journalled or not
-   * (rule "decide under the latch").
+   * Sets the policy of a shard. Changes to or from `none` need the shard's latch, because an operation is either
+   * journalled or not (rule "decide under the latch").
    */
   setPolicy(shard: number, policy: Policy): void {
     const words = this.words[shard];
@@ -76,8 +76,8 @@ export class JournalControl {
   }
 
   /**
-   * Registers this thread (0 … 63) to be woken at the end of the next group commit. The caller then calls `requestSync`, reads `Journal.durable()`
-   * *afterwards*, and registers again after each wake-up while it still waits.
+   * Registers this thread (0 … 63) to be woken at the end of the next group commit. The caller then calls
+   * `requestSync`, reads `Journal.durable()` *afterwards*, and registers again after each wake-up while it still waits.
    */
   register(thread: number): void {
     Atomics.or(this.i32, GLOBAL.waiters + (thread >>> 5), 1 << (thread & 31));
@@ -96,8 +96,8 @@ export class JournalControl {
   }
 
   /**
-   * Makes the next group commit sync this shard, also with the policy `everysec` or `no`. Call it before requestSync (WAITAOF, keys with a
-   * durability rule).
+   * Makes the next group commit sync this shard, also with the policy `everysec` or `no`. Call it before requestSync
+   * (WAITAOF, keys with a durability rule).
    */
   requestSyncOf(shard: number): void {
     const words = this.words[shard];
@@ -110,8 +110,8 @@ export class JournalControl {
   }
 
   /**
-   * Makes all records durable, closes all files and sets the policies to `none`. The caller has all latches. Returns false if a write or fsync
-   * failed, and nothing is closed.
+   * Makes all records durable, closes all files and sets the policies to `none`. The caller has all latches. Returns
+   * false if a write or fsync failed, and nothing is closed.
    */
   closeJournals(journals: readonly Journal[], files: Files): boolean {
     for (const journal of journals) {
@@ -139,9 +139,10 @@ export class JournalControl {
    *   2. `begin` creates a shard's new file for records from `position` on
    *   3. `name` puts it into the shard's manifest
    *
-   * If `name` fails for a shard, this shard and those after it keep their old files, so every manifest is correct. Durable positions do not
-   * move until the caller calls `endRotation`, when the old and new files and the manifests are on stable storage. Returns the heads, the
-   * old file descriptors, which the caller must sync, and how many shards have new files. Returns null if it failed; then nothing has changed.
+   * If `name` fails for a shard, this shard and those after it keep their old files, so every manifest is correct.
+   * Durable positions do not move until the caller calls `endRotation`, when the old and new files and the manifests
+   * are on stable storage. Returns the heads, the old file descriptors, which the caller must sync, and how many shards
+   * have new files. Returns null if it failed; then nothing has changed.
    */
   rotateJournals(
     journals: readonly Journal[],
@@ -179,8 +180,8 @@ export class JournalControl {
   }
 
   /**
-   * Ends what rotateJournals began. Everything before `heads` is on stable storage, so they become the durable positions; they cut no transaction.
-   * `heads` is null if a sync failed, which is already reported.
+   * Ends what rotateJournals began. Everything before `heads` is on stable storage, so they become the durable
+   * positions; they cut no transaction. `heads` is null if a sync failed, which is already reported.
    */
   endRotation(heads: readonly number[] | null): void {
     heads?.forEach((head, shard) => {
@@ -192,7 +193,10 @@ export class JournalControl {
     this.requestSync();
   }
 
-  /** Syncs the file of a shard. The caller has its latch. Returns false if that failed, which is reported. Durable positions do not move. */
+  /**
+   * Syncs the file of a shard. The caller has its latch. Returns false if that failed, which is reported. Durable
+   * positions do not move.
+   */
   syncFile(shard: number, files: Files): boolean {
     return this.state === 0 && this.syncNow(this.words[shard], shard, files);
   }
@@ -221,7 +225,10 @@ export class JournalControl {
     if (Atomics.exchange(this.i32, GLOBAL.syncWanted, 1) === 0) this.bell.ring();
   }
 
-  /** Clears the disk errors, which no longer matter once all journals have new files with all data. The caller has all latches. */
+  /**
+   * Clears the disk errors, which no longer matter once all journals have new files with all data. The caller has all
+   * latches.
+   */
   clearErrors(): void {
     Atomics.store(this.i32, GLOBAL.state, 0);
     this.requestSync();
@@ -241,7 +248,9 @@ export class JournalControl {
     return Atomics.load(this.i32, GLOBAL.commitLog) < 0;
   }
 
-  /** Takes the commit log from later group commits. Returns false if one is running, which may still use its descriptor. */
+  /**
+   * Takes the commit log from later group commits. Returns false if one is running, which may still use its descriptor.
+   */
   dropCommitLog(): boolean {
     Atomics.store(this.i32, GLOBAL.commitLog, 0);
     return Atomics.load(this.i32, GLOBAL.round) === 0;
@@ -252,7 +261,10 @@ export class JournalControl {
     return Atomics.load(this.i32, GLOBAL.commitLogWanted) !== 0 && !this.hasCommitLog;
   }
 
-  /** Lets group commits use an empty commit log in the directory of the open journals, until one of them is closed or opened. */
+  /**
+   * Lets group commits use an empty commit log in the directory of the open journals, until one of them is closed or
+   * opened.
+   */
   useCommitLog(fd: number): void {
     Atomics.store(this.i32, GLOBAL.commitLog, fd + 1);
     Atomics.store(this.i32, GLOBAL.commitLogWanted, 0);
@@ -267,7 +279,10 @@ export class JournalControl {
     return this.f64[GLOBAL.statistics + SYNC_STATISTIC[name]];
   }
 
-  /** Tells the journal thread to write and sync everything and to end; then `stopped()` is true. No thread may append any more. */
+  /**
+   * Tells the journal thread to write and sync everything and to end; then `stopped()` is true. No thread may append
+   * any more.
+   */
   stop(): void {
     Atomics.store(this.i32, GLOBAL.stop, 1);
     this.bell.ring();
@@ -278,8 +293,8 @@ export class JournalControl {
   }
 
   /**
-   * Reads the heads of all shards at a moment when no transaction is published in part. Retries while one is being published, which takes
-   * less than a microsecond unless its thread is not running.
+   * Reads the heads of all shards at a moment when no transaction is published in part. Retries while one is being
+   * published, which takes less than a microsecond unless its thread is not running.
    */
   captureHeads(heads: Float64Array): void {
     const { i32, words } = this;

@@ -1,16 +1,16 @@
 /**
- * Writes published records to the file of a shard. Any thread can do it: the one that ends a batch takes the lock `drain` and writes
- * everything that is published (rule "written before the reply"). One object per thread and shard.
+ * Writes published records to the file of a shard. Any thread can do it: the one that ends a batch takes the lock
+ * `drain` and writes everything that is published (rule "written before the reply"). One object per thread and shard.
  *
  * Invariant 1: only the thread that has the lock uses the writer's words, and calls the system for this file.
- * Invariant 2: the first `fileBytes` bytes of the file are whole batches, and every write begins behind them. After a failed write the rest
- *              is cut off. If that fails too, the next attempt overwrites it.
- * Invariant 3: `written` moves after the write has returned, so everything before it is in the page cache and survives a kill of the
- *              process.
- * Invariant 4: each part of a transaction over several shards begins a new batch, so recovery can cut the file before it (rule "consistent
- *              cut").
- * Invariant 5: after it has released the lock, a thread reads the head again. So it also writes records of threads that found the lock
- *              taken.
+ * Invariant 2: the first `fileBytes` bytes of the file are whole batches, and every write begins behind them. After a
+ *              failed write the rest is cut off. If that fails too, the next attempt overwrites it.
+ * Invariant 3: `written` moves after the write has returned, so everything before it is in the page cache and survives
+ *              a kill of the process.
+ * Invariant 4: each part of a transaction over several shards begins a new batch, so recovery can cut the file before
+ *              it (rule "consistent cut").
+ * Invariant 5: after it has released the lock, a thread reads the head again. So it also writes records of threads that
+ *              found the lock taken.
  */
 import { crc32 } from 'node:zlib';
 import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
@@ -32,7 +32,9 @@ const SMALL_BATCH_BYTES = 16 * 1024;
 /** The max number of parts in one system call. The system allows 1024. */
 const MAX_PARTS = 512;
 
-/** The buffer for headers and small batches. It is used only during one call, so all journals of the thread share it. */
+/**
+ * The buffer for headers and small batches. It is used only during one call, so all journals of the thread share it.
+ */
 const small = Buffer.alloc(MAX_HEADER_BYTES + SMALL_BATCH_BYTES);
 
 /**

@@ -1,18 +1,21 @@
 /**
- * Shared memory of all journals: words for control, and per shard a chain of blocks with the record bytes that are not in the file yet.
+ * Shared memory of all journals: words for control, and per shard a chain of blocks with the record bytes that are not
+ * in the file yet.
  *
  *   control   global words 4 KiB │ area of shard 0 │ area of shard 1 │ …
  *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ ring of transaction parts │ block table
  *   chain     blocks from the pool of the shard's data
  *
- * A *position* counts the record bytes of a shard since the data set was created; it needs up to 53 bits. The byte at position p is in
- * block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can find every byte.
+ * A *position* counts the record bytes of a shard since the data set was created; it needs up to 53 bits. The byte at
+ * position p is in block table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so every thread can find
+ * every byte.
  *
  *                     floor                       written              head      end
  *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
  *           reusable   │ in the file, not reused    │ published         │ staged   │ free
  *
- * Invariant 1: synced ≤ durable ≤ written ≤ head. Between the first two, only the commit log is on stable storage. Each of them only grows while the journal is open.
+ * Invariant 1: synced ≤ durable ≤ written ≤ head. Between the first two, only the commit log is on stable storage. Each
+ *              of them only grows while the journal is open.
  * Invariant 2: all four are ends of operations, so no reader sees a part of a record or of an operation.
  * Invariant 3: the blocks of [written, head) are neither reused nor changed.
  * Invariant 4: the words of the appender and the chain are used only under the shard's latch. Exception: headLow.
@@ -33,10 +36,16 @@ const DATA_OFFSET = 1024;
 
 /** Int32 words of the global area. */
 export const GLOBAL = {
-  /** The numbers of multi-shard transactions whose publication has begun and ended. If they are equal, no transaction is published in part. */
+  /**
+   * The numbers of multi-shard transactions whose publication has begun and ended. If they are equal, no transaction is
+   * published in part.
+   */
   txBegun: 0,
   txEnded: 16,
-  /** The numbers of transaction parts that were published, and that are in their files. Both overflow to negative numbers. */
+  /**
+   * The numbers of transaction parts that were published, and that are in their files. Both overflow to negative
+   * numbers.
+   */
   partsPublished: 17,
   partsWritten: 112,
   /** Bits of JOURNAL_STATE: why writes are refused. */
@@ -54,7 +63,10 @@ export const GLOBAL = {
   napping: 50,
   /** The lock of group commits, also taken to open and close journals. It is 0 if free and 1 if taken. */
   round: 51,
-  /** It is 1 if some durability rule has a policy that syncs, so keys of every shard may need it (rule "durability by key"). */
+  /**
+   * It is 1 if some durability rule has a policy that syncs, so keys of every shard may need it
+   * (rule "durability by key").
+   */
   rulesPromise: 52,
   /** The doorbell of the journal thread. */
   bell: 80,
@@ -63,7 +75,10 @@ export const GLOBAL = {
   /** The number of sync lanes that run, and a flag that is 1 if a group commit could have used more (sync-lanes.ts). */
   lanesRunning: 53,
   lanesWanted: 54,
-  /** The file descriptor of the commit log plus 1 (commit-log.ts). Without a log it is 0, or -1 if the last one is not needed any more. */
+  /**
+   * The file descriptor of the commit log plus 1 (commit-log.ts). Without a log it is 0, or -1 if the last one is not
+   * needed any more.
+   */
   commitLog: 55,
   /** It is 1 if a group commit could have used a commit log. */
   commitLogWanted: 56,
@@ -167,7 +182,10 @@ export interface JournalMemoryOptions {
   pools?: readonly PoolMemory[];
   /** The size of a block, a power of two. */
   blockBytes?: number;
-  /** The max number of record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must fit. */
+  /**
+   * The max number of record bytes of a shard in memory; a multiple of blockBytes. All records of an operation must
+   * fit.
+   */
   chainBytes?: number;
   /** Writes to a shard wait while more bytes than this are not in its file. */
   backlogBytes?: number;
@@ -179,7 +197,9 @@ export interface JournalMemoryOptions {
 
 const SEGMENT_BYTES = 2 ** 30;
 
-/** Creates the memory of `shards` journals, all closed unless they feed a keeper. The system commits it when it is used. */
+/**
+ * Creates the memory of `shards` journals, all closed unless they feed a keeper. The system commits it when it is used.
+ */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
   const blockBytes = options.blockBytes ?? 256 * 1024;
   const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
@@ -297,7 +317,10 @@ export class JournalWords implements ChainWords {
     this.synced = long(SHARD_BYTE.synced);
   }
 
-  /** Reads a position that another thread may change. Everything that was written before the position was stored is visible. */
+  /**
+   * Reads a position that another thread may change. Everything that was written before the position was stored is
+   * visible.
+   */
   loadPosition(index: number): number {
     return Number(Atomics.load(this.i64, index));
   }
@@ -317,8 +340,8 @@ export class JournalWords implements ChainWords {
   }
 
   /**
-   * Returns the head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded first: the head is never
-   * less, so its low 32 bits are enough to compute it (Invariant 5).
+   * Returns the head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded
+   * first: the head is never less, so its low 32 bits are enough to compute it (Invariant 5).
    */
   loadHead(): number {
     const written = this.loadPosition(this.written);
@@ -338,7 +361,9 @@ export interface JournalStart {
   policy: Policy;
 }
 
-/** Runs `change` while no thread syncs any journal or writes these. Blocks until that is the case, at most for an fsync. */
+/**
+ * Runs `change` while no thread syncs any journal or writes these. Blocks until that is the case, at most for an fsync.
+ */
 export function exclusively(shards: readonly JournalWords[], change: () => void): void {
   const { i32 } = shards[0];
   const words = [GLOBAL.round as number, ...shards.map(({ drain }) => drain)];
@@ -359,8 +384,9 @@ export function releaseWord(i32: Int32Array, word: number): void {
 }
 
 /**
- * Opens the journal of a shard, before other threads use it, or under the shard's latch when all its records are written. If the journal
- * was open before, the new position must not be less than its head, because waiting replies and the change table have positions.
+ * Opens the journal of a shard, before other threads use it, or under the shard's latch when all its records are
+ * written. If the journal was open before, the new position must not be less than its head, because waiting replies and
+ * the change table have positions.
  */
 export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
   const words = new JournalWords(memory, shard);

@@ -4,15 +4,18 @@
  *   with the shard's latch   begin ─► command, arg … or verbatim ─► publish        appends the records of an operation
  *   without latches          drain                                                 writes published records to the file
  *
- * Until `publish`, records are behind the head, where no reader looks. After a failure the next `begin` overwrites them.
+ * Until `publish`, records are behind the head, where no reader looks. After a failure the next `begin` overwrites
+ * them.
  *
  * Invariant 1: begin, append and publish neither wait nor call the system (rule "nothing fails under a latch").
- * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load it atomically
- *              (JournalWords.loadHead) and see every byte before the head.
- * Invariant 3: the parts of a transaction over several shards are published between one `txBegun` and one `txEnded`, after all bytes of all
- *              parts are written. Heads that are read between equal counters cut no transaction (rule "consistent cut").
- * Invariant 4: after a publication, `unsyncedSince` is not 0 until a group commit reads the heads. That clears the word *before* it reads
- *              the heads; publish reads the word *after* it has stored the head. So one of the two sees the other.
+ * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load
+ *              it atomically (JournalWords.loadHead) and see every byte before the head.
+ * Invariant 3: the parts of a transaction over several shards are published between one `txBegun` and one `txEnded`,
+ *              after all bytes of all parts are written. Heads that are read between equal counters cut no transaction
+ *              (rule "consistent cut").
+ * Invariant 4: after a publication, `unsyncedSince` is not 0 until a group commit reads the heads. That clears the word
+ *              *before* it reads the heads; publish reads the word *after* it has stored the head. So one of the two
+ *              sees the other.
  */
 import { errnoText, type Files } from '../../env/files.ts';
 import { ChangeTable } from './change-table.ts';
@@ -45,7 +48,8 @@ export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
   /**
-   * See JournalMemory. A log entry is atomic and may begin at any operation. So operations need neither MULTI nor marks, and begin and end in database 0.
+   * See JournalMemory. A log entry is atomic and may begin at any operation. So operations need neither MULTI nor
+   * marks, and begin and end in database 0.
    */
   readonly feedsKeeper: boolean;
   private readonly words: JournalWords;
@@ -101,7 +105,10 @@ export class Journal extends RecordLog {
     this.nowMs = nowMs;
   }
 
-  /** Gives all blocks back whose records are written, also the last one, which may lie in the middle of the others' pages. */
+  /**
+   * Gives all blocks back whose records are written, also the last one, which may lie in the middle of the others'
+   * pages.
+   */
   releaseWritten(): void {
     const { i32, words } = this;
     const head = this.latchedHead();
@@ -129,8 +136,9 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Skips the records so far, while the keeper cuts no log entries: no log entry gets them, and no reply waits for them. The head moves, so that every key
-   * counts as changed: applied log entries do not pass through the change table.
+   * Skips the records so far, while the keeper cuts no log entries: no log entry gets them, and no reply waits for
+   * them. The head moves, so that every key counts as changed: applied log entries do not pass through the change
+   * table.
    */
   skipRecords(): void {
     this.begin(this.nowMs);
@@ -141,8 +149,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if writes have to wait, because too many bytes or transaction parts are not in the file. It is exact only under the latch. A running
-   * operation may exceed the limit.
+   * Returns true if writes have to wait, because too many bytes or transaction parts are not in the file. It is exact
+   * only under the latch. A running operation may exceed the limit.
    */
   backlogFull(): boolean {
     const { i32, words } = this;
@@ -150,7 +158,10 @@ export class Journal extends RecordLog {
     return ((i32[words.partHead] - i32[words.partTail]) | 0) > PART_RING - PART_SLACK;
   }
 
-  /** Returns true if the policy is everysec and the oldest unsynced record is too old, because the disk is slow. `nowMs` is monotonic. */
+  /**
+   * Returns true if the policy is everysec and the oldest unsynced record is too old, because the disk is slow. `nowMs`
+   * is monotonic.
+   */
   syncLate(nowMs: number): boolean {
     const { f64, words } = this;
     if (this.i32[words.policy] !== POLICY.everysec) return false;
@@ -160,15 +171,17 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if records of `bytes` bytes fit; call it before the first change of a command. A transaction leaves a quarter of the chain free,
-   * because its commands estimate by the length of their arguments, and their records may be longer (RENAME, SUNIONSTORE …).
+   * Returns true if records of `bytes` bytes fit; call it before the first change of a command. A transaction leaves a
+   * quarter of the chain free, because its commands estimate by the length of their arguments, and their records may be
+   * longer (RENAME, SUNIONSTORE …).
    */
   reserve(bytes: number, inTransaction = false): boolean {
     const { i32, words } = this;
     const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
     const share = inTransaction ? TRANSACTION_SHARE : 1;
     if (used + bytes + 2 * this.blockBytes > this.capacityBytes * share) return false;
-    // The pool's spare pages are enough for the backlog of all shards, so only a long record has to ask. The stream may get it, too.
+    // The pool's spare pages are enough for the backlog of all shards, so only a long record has to ask. The stream may
+    // get it, too.
     return bytes <= MAX_UNASKED_BYTES || 2 * bytes + this.backlogBytes <= this.pool.sizes().freeBytes * share;
   }
 
@@ -185,14 +198,18 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Writes published records to the file (page cache). Returns false if another thread is writing, or a write failed. Then call it again in the next
-   * iteration of the event loop. `written()` returns how far it came; JournalControl.state tells whether the disk has failed.
+   * Writes published records to the file (page cache). Returns false if another thread is writing, or a write failed.
+   * Then call it again in the next iteration of the event loop. `written()` returns how far it came;
+   * JournalControl.state tells whether the disk has failed.
    */
   drain(): boolean {
     return this.feedsKeeper ? this.drainer.requestEntry() : this.drainer.drain();
   }
 
-  /** Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it after drain() returned false. */
+  /**
+   * Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it
+   * after drain() returned false.
+   */
   whenDrainFree(): Promise<unknown> | null {
     const { i32, words } = this;
     if (Atomics.load(i32, words.drain) === 0 || Atomics.compareExchange(i32, words.drain, 1, 2) === 0) return null;
@@ -201,8 +218,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if some transaction over several shards is published, but not in all its files. The number of written parts is read first, so a
-   * transaction that is published between the two reads cannot be missed.
+   * Returns true if some transaction over several shards is published, but not in all its files. The number of written
+   * parts is read first, so a transaction that is published between the two reads cannot be missed.
    */
   partsUndrained(): boolean {
     const written = Atomics.load(this.i32, GLOBAL.partsWritten);
@@ -214,7 +231,10 @@ export class Journal extends RecordLog {
     return this.drainer.drain(true);
   }
 
-  /** Appends an empty batch with the durable position. With it, recovery can tell damage of the last batch from a torn tail. */
+  /**
+   * Appends an empty batch with the durable position. With it, recovery can tell damage of the last batch from a torn
+   * tail.
+   */
   seal(): boolean {
     return this.drainer.seal(this.words.loadPosition(this.words.synced));
   }
@@ -253,7 +273,10 @@ export class Journal extends RecordLog {
 
   // ---- transactions over several shards ----------------------------------------------------------------------------------
 
-  /** Writes the mark lines of this part behind its records, for publishTransaction. `parts` has ` <shard>:<end>` of every part. */
+  /**
+   * Writes the mark lines of this part behind its records, for publishTransaction. `parts` has ` <shard>:<end>` of
+   * every part.
+   */
   writeMarks(parts: readonly string[]): void {
     const { f64, i32, words } = this;
     const start = f64[words.head];
@@ -294,7 +317,8 @@ export class Journal extends RecordLog {
 }
 
 /**
- * Publishes the records in the first `count` journals as one transaction: recovery finds all of them or none. The caller has all latches.
+ * Publishes the records in the first `count` journals as one transaction: recovery finds all of them or none. The
+ * caller has all latches.
  */
 export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
   if (count === 1) journals[0].publish();

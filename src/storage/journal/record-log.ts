@@ -1,6 +1,6 @@
 /**
- * Writes records as RESP commands into a log in shared memory. Adds SELECT when the database changes, and MULTI … EXEC around the records
- * of an operation with several commands.
+ * Writes records as RESP commands into a log in shared memory. Adds SELECT when the database changes, and MULTI … EXEC
+ * around the records of an operation with several commands.
  *
  * Invariant 1: only whole records are published; `endRecords` throws if arguments are missing.
  */

@@ -1,12 +1,13 @@
 /**
- * Syncs several files at the same time. The thread that runs the group commit syncs one file itself and gives the others to lanes: threads
- * that only call fsync. (libuv's threads would also do, but there an fsync waits behind other work.) Without lanes, the files are synced
- * one after the other. The acceptor starts the lanes when a group commit could use them for the first time, because many servers never need
- * them.
+ * Syncs several files at the same time. The thread that runs the group commit syncs one file itself and gives the
+ * others to lanes: threads that only call fsync. (libuv's threads would also do, but there an fsync waits behind other
+ * work.) Without lanes, the files are synced one after the other. The acceptor starts the lanes when a group commit
+ * could use them for the first time, because many servers never need them.
  *
  *   words of a lane   doorbell (16) │ task: 0 none, 1 + file descriptor │ result: 0 running, 1 done, < 0 error number
  *
- * Invariant 1: a lane has one task at a time. The next one is given after the result was read, by the thread that has GLOBAL.round.
+ * Invariant 1: a lane has one task at a time. The next one is given after the result was read, by the thread that has
+ *              GLOBAL.round.
  * Invariant 2: `sync` returns when all syncs that it has started are finished, even if one has failed.
  */
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -101,7 +102,10 @@ function syncOne(files: Files, fd: number): number {
   }
 }
 
-/** Returns true if a group commit could have used lanes, and none run. The caller must start them all, because from now on they get tasks. */
+/**
+ * Returns true if a group commit could have used lanes, and none run. The caller must start them all, because from now
+ * on they get tasks.
+ */
 export function takeLaneRequest(memory: JournalMemory): boolean {
   const i32 = new Int32Array(memory.control);
   if (Atomics.exchange(i32, GLOBAL.lanesWanted, 0) === 0) return false;

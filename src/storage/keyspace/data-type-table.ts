@@ -52,7 +52,10 @@ export function typeName(id: number): string {
   return id === TYPE_STRING ? 'string' : dataTypeOf(id).name;
 }
 
-/** Returns the type that reads this form, which is not that of strings. Throws UnknownRdbError with advice if there is none. */
+/**
+ * Returns the type that reads this form, which is not that of strings. Throws UnknownRdbError with advice if there is
+ * none.
+ */
 export function dataTypeReading(rdbType: number, from: RdbReader): DataType {
   return readerOf(rdbType, from) ?? refuseRdbType(rdbType, from);
 }

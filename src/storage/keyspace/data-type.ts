@@ -1,6 +1,7 @@
 /**
- * Everything that the core needs to know of a type of values, in one object. With it, a key of the type can be deleted, expired, evicted,
- * renamed, copied, dumped, saved, replicated, migrated and read from a snapshot. Strings have no such object: they lie in their entries.
+ * Everything that the core needs to know of a type of values, in one object. With it, a key of the type can be deleted,
+ * expired, evicted, renamed, copied, dumped, saved, replicated, migrated and read from a snapshot. Strings have no such
+ * object: they lie in their entries.
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
@@ -19,13 +20,20 @@ export interface DataType {
   readonly id: number;
   /** The reply of the command TYPE. */
   readonly name: string;
-  /** The forms in files and payloads that `read` and `skip` take: RDB_TYPE numbers, or further ones below the opcodes. */
+  /**
+   * The forms in files and payloads that `read` and `skip` take: RDB_TYPE numbers, or further ones below the opcodes.
+   */
   readonly rdbTypes: readonly number[];
-  /** The id of its values if they have the form of a Redis module (`moduleId`). They begin with it, also for `read` and `skip`. */
+  /**
+   * The id of its values if they have the form of a Redis module (`moduleId`). They begin with it, also for `read` and
+   * `skip`.
+   */
   readonly moduleId?: bigint;
   /** Creates the object that works on this type's values in one shard. */
   open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits): ValueKind;
-  /** Creates a writer. It must read blocks only through views from `blocks.another()`, which may show an earlier moment. */
+  /**
+   * Creates a writer. It must read blocks only through views from `blocks.another()`, which may show an earlier moment.
+   */
   writer(blocks: BlockView, out: RdbWriter): StructureWriter;
   /** Reads a whole value into `sink`. Throws DamagedRdbError. */
   read(rdbType: number, from: RdbReader, sink: ValueSink): void;
@@ -38,8 +46,9 @@ export interface DataType {
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
   digest(digest: Buffer, ks: Keyspace, h: number): void;
   /**
-   * Moves the blocks of a value out of sparse slabs, with the methods of `mover`. Returns true if a loop of `mover` was interrupted; the next
-   * step then calls it again. The keyspace moves the root block itself, so no block of the value may refer to the root.
+   * Moves the blocks of a value out of sparse slabs, with the methods of `mover`. Returns true if a loop of `mover` was
+   * interrupted; the next step then calls it again. The keyspace moves the root block itself, so no block of the value
+   * may refer to the root.
    */
   defragment(ks: Keyspace, root: number, encoding: number, mover: BlockMover): boolean;
 }
@@ -69,13 +78,16 @@ export interface ValueSink extends Structure {
   readonly keepsForm: boolean;
   /** Makes sure that an element of `bytes` fits, or throws. */
   readonly reserve: (bytes: number) => void;
-  /** Notes where the value is now. It must be called before anything that can throw or yield, so that the value can be freed. */
+  /**
+   * Notes where the value is now. It must be called before anything that can throw or yield, so that the value can be
+   * freed.
+   */
   keep(structure: Structure): void;
 }
 
 /**
- * `block`: the root block is the whole value, and has no handles in it. `whole`: the writer's output is collected, then read at once.
- * A function creates a builder, which gets the output of each step of the writer.
+ * `block`: the root block is the whole value, and has no handles in it. `whole`: the writer's output is collected, then
+ * read at once. A function creates a builder, which gets the output of each step of the writer.
  */
 export type CopyMethod = 'block' | 'whole' | ((to: Keyspace, rdbType: number, encoding: number) => CopyBuilder);
 

@@ -14,7 +14,10 @@ export class DatabaseExpiries {
   protected readonly roots: Int32Array;
   protected readonly firstRoot: number;
 
-  /** `positionWord` is the word of an entry that holds its position in the heap. `firstRoot` is the index of database 0's root word. */
+  /**
+   * `positionWord` is the word of an entry that holds its position in the heap. `firstRoot` is the index of database
+   * 0's root word.
+   */
   constructor(arena: Arena, positionWord: number, roots: Int32Array, firstRoot: number) {
     this.arena = arena;
     this.heap = new ExpiryHeap(arena, positionWord);
@@ -39,7 +42,10 @@ export class DatabaseExpiries {
     return root === 0 ? 0 : this.heap.firstEntry(root);
   }
 
-  /** Returns the expiry time at a position below `count`, for sampling: a smaller position is likely to have an earlier one. */
+  /**
+   * Returns the expiry time at a position below `count`, for sampling: a smaller position is likely to have an earlier
+   * one.
+   */
   expiryAt(db: number, position: number): number {
     return this.heap.expiryAtPosition(this.roots[this.firstRoot + db], position);
   }
@@ -91,7 +97,10 @@ export class DatabaseExpiries {
     if (root !== 0) this.heap.releaseAll(root);
   }
 
-  /** Returns the size of the database's heap in bytes. It needs no latch: a heap that is dropped during the read counts as 0. */
+  /**
+   * Returns the size of the database's heap in bytes. It needs no latch: a heap that is dropped during the read counts
+   * as 0.
+   */
   bytes(db: number): number {
     const root = this.roots[this.firstRoot + db];
     const bytes = root === 0 ? 0 : this.heap.bytes(root);

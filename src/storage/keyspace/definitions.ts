@@ -1,6 +1,7 @@
 /**
- * A definition is data of a feature that is no key, such as the schema of a search index: a name, and the records that create it. It belongs
- * to database 0. Snapshots, loads and swaps carry it as one text in the list of the function libraries; an RDB file has it as an aux field.
+ * A definition is data of a feature that is no key, such as the schema of a search index: a name, and the records that
+ * create it. It belongs to database 0. Snapshots, loads and swaps carry it as one text in the list of the function
+ * libraries; an RDB file has it as an aux field.
  */
 
 /** The name of the aux field. Other servers ignore it. */

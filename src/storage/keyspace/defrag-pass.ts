@@ -1,15 +1,18 @@
 /**
  * One pass of active defragmentation over the keys of a shard (rule "only the data refers to a block that moves").
  *
- * The roots, directories and pages of the databases' tables and heaps stay in their place: they are few, and INFO reads them without the latch.
- * Hidden databases and dropped values are left out, because they are soon replaced or freed.
+ * The roots, directories and pages of the databases' tables and heaps stay in their place: they are few, and INFO reads
+ * them without the latch. Hidden databases and dropped values are left out, because they are soon replaced or freed.
  */
 import { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { dataTypeOf } from './data-type-table.ts';
 import { TYPE_STRING } from './entry.ts';
 import type { Keyspace } from './keyspace.ts';
 
-/** Visits every key once. Call `step` under the shard's latch until it returns false. Commands may run between two steps. */
+/**
+ * Visits every key once. Call `step` under the shard's latch until it returns false. Commands may run between two
+ * steps.
+ */
 export class DefragPass {
   readonly mover: BlockMover;
   /** The numbers of keys of which some block was moved, and of the others. */

@@ -1,5 +1,6 @@
 /**
- * The tables of flushed databases: their entries are freed in steps. All state is in root words of the shard, under its latch:
+ * The tables of flushed databases: their entries are freed in steps. All state is in root words of the shard, under its
+ * latch:
  *
  *   [number of tables | root | database | root | database …]        DROPPED_TABLE_WORDS
  */

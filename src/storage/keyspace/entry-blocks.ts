@@ -1,9 +1,9 @@
 /**
- * Creates, reads and changes the arena blocks of entries (layout: entry.ts). Knows no database: keyspace.ts links entries into
- * tables and expiry heaps.
+ * Creates, reads and changes the arena blocks of entries (layout: entry.ts). Knows no database: keyspace.ts links
+ * entries into tables and expiry heaps.
  *
- * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf, kStart and kEnd.
- * Registers are valid until the next allocation or release.
+ * Results that are more than a number are in registers: `value` fills vBuf, vView, vStart and vEnd, `key` fills kBuf,
+ * kStart and kEnd. Registers are valid until the next allocation or release.
  */
 
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
@@ -190,8 +190,8 @@ export class EntryBlocks {
   }
 
   /**
-   * Allocates an entry of a string with `length` value bytes, which the caller writes to the v registers. `given` is the block of a LARGE value, or 0
-   * to allocate one.
+   * Allocates an entry of a string with `length` value bytes, which the caller writes to the v registers. `given` is
+   * the block of a LARGE value, or 0 to allocate one.
    */
   protected newString(
     hash: number,
@@ -234,8 +234,8 @@ export class EntryBlocks {
   }
 
   /**
-   * Reuses the block of `old` for a string of `length` bytes, which the caller then writes to the v registers. Returns the old length, or -1 if the
-   * string does not fit.
+   * Reuses the block of `old` for a string of `length` bytes, which the caller then writes to the v registers. Returns
+   * the old length, or -1 if the string does not fit.
    */
   protected overwrite(old: number, expiry: number, length: number, raw: boolean): number {
     const arena = this.arena;
@@ -352,8 +352,8 @@ export class EntryBlocks {
   }
 
   /**
-   * Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or structure.
-   * It changes the v registers.
+   * Copies the entry's own block under another key and expiry time. Both entries then refer to the same LARGE value or
+   * structure. It changes the v registers.
    */
   protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
     const type = this.typeOf(h);

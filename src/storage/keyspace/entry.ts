@@ -1,5 +1,6 @@
 /**
- * The layout of an entry: the arena block of one key. The hash table finds it by its key bytes. Most strings have the short header.
+ * The layout of an entry: the arena block of one key. The hash table finds it by its key bytes. Most strings have the
+ * short header.
  *
  *            long header: 16 bytes, 28 with an expiry time           SHORT header: 12 bytes, 20 with an expiry time
  *   word 0   hash of the key                                         the same
@@ -11,14 +12,16 @@
  *   word 4   HAS_EXPIRY: position in the expiry heap                 the same
  *   5, 6     HAS_EXPIRY: expiry time in unix ms, low and high word
  *
- * The key follows the header, and the value follows the key, unaligned. With LARGE, the handle of the block with the value follows the key,
- * on the next multiple of 4.
+ * The key follows the header, and the value follows the key, unaligned. With LARGE, the handle of the block with the
+ * value follows the key, on the next multiple of 4.
  *
- * The functions here take the words of a segment (`i32`), the index of an entry's word 0 in them (`w`), and its word 1 (`meta`).
+ * The functions here take the words of a segment (`i32`), the index of an entry's word 0 in them (`w`), and its word 1
+ * (`meta`).
  *
  * Invariant 1: only the thread that holds the shard's latch writes to a block.
  * Invariant 2: the expiry heap has exactly the entries with HAS_EXPIRY, each at the position in its word 4.
- * Invariant 3: a SHORT entry is a string that is not LARGE. A string that would fit the short header may have the long one.
+ * Invariant 3: a SHORT entry is a string that is not LARGE. A string that would fit the short header may have the long
+ *              one.
  */
 export const WORD_HASH = 0;
 export const WORD_META = 1;
@@ -72,12 +75,18 @@ export const TYPE_STREAM = 6;
 
 /** The expiry time of a key that does not expire. */
 export const NO_EXPIRY = -1;
-/** The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even beyond 64 bits. */
+/**
+ * The latest expiry time that a key can have, in unix ms. A later one is lowered to it: a double would round it, even
+ * beyond 64 bits.
+ */
 export const MAX_EXPIRY_MS = Number.MAX_SAFE_INTEGER;
 /** Pass this as the expiry time to keep that of the overwritten entry. */
 export const KEEP_EXPIRY = -2;
 
-/** Returns word 1 of a new string, without its lengths. It has SHORT if the lengths and the expiry time (unix ms, or NO_EXPIRY) allow it. */
+/**
+ * Returns word 1 of a new string, without its lengths. It has SHORT if the lengths and the expiry time (unix ms, or
+ * NO_EXPIRY) allow it.
+ */
 export function stringMeta(keyBytes: number, valueBytes: number, expiry: number): number {
   const meta = (TYPE_STRING << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
   if (valueBytes > MAX_EMBEDDED_BYTES) return meta | LARGE;
@@ -85,7 +94,10 @@ export function stringMeta(keyBytes: number, valueBytes: number, expiry: number)
   return fits ? meta | SHORT : meta;
 }
 
-/** Writes words 1 to 3 of a new entry. `meta` has no lengths yet, and `value` is the length of a string or the handle of a structure. */
+/**
+ * Writes words 1 to 3 of a new entry. `meta` has no lengths yet, and `value` is the length of a string or the handle of
+ * a structure.
+ */
 export function writeHeader(
   i32: Int32Array,
   w: number,

@@ -1,13 +1,14 @@
 /**
- * The hashes of each database whose fields have expiry times (encoding 2), ordered by the earliest expiry time of a field.
+ * The hashes of each database whose fields have expiry times (encoding 2), ordered by the earliest expiry time of a
+ * field.
  *
  *   root block of a hash   word 2 its position in the heap, -1 = none | word 3 the entry of its key      hash-value.ts
  *
- * The shard's latch must be held. The keyspace calls `attach` and `detach` when an entry is linked, unlinked or moved; commands call
- * `settle` after they have changed expiry times of fields.
+ * The shard's latch must be held. The keyspace calls `attach` and `detach` when an entry is linked, unlinked or moved;
+ * commands call `settle` after they have changed expiry times of fields.
  *
- * Invariant 1: between operations every linked hash of encoding 2 is in the heap of its database, under the earliest expiry time of
- *              its fields, and word 3 of its root is the entry of its key.
+ * Invariant 1: between operations every linked hash of encoding 2 is in the heap of its database, under the earliest
+ *              expiry time of its fields, and word 3 of its root is the entry of its key.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -87,8 +88,8 @@ export class FieldExpiries extends DatabaseExpiries {
   }
 
   /**
-   * Updates the heap after expiry times of fields of entry `h` have changed; its hash is open. A hash without expiry times gets the
-   * encoding without them: the caller stores its root and encoding in the entry.
+   * Updates the heap after expiry times of fields of entry `h` have changed; its hash is open. A hash without expiry
+   * times gets the encoding without them: the caller stores its root and encoding in the entry.
    */
   settle(db: number, h: number): void {
     const { hashes } = this;

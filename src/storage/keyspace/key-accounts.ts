@@ -1,15 +1,16 @@
 /**
- * Bytes of keys by memory rule, for the keys of one shard. A rule is a key pattern or a database (src/engine/api/rules/memory-rules.ts).
+ * Bytes of keys by memory rule, for the keys of one shard. A rule is a key pattern or a database
+ * (src/engine/api/rules/memory-rules.ts).
  *
  *   account 0  tables, expiry heaps and other memory that is no key's
  *           1  keys without a rule
  *           2  keys of the first rule, and so on                               Float64 each, behind the root words of the shard
  *
- * The arena charges each allocation and release to `arena.account`, so this must be the account of the key that is changed. Without rules it
- * charges nothing.
+ * The arena charges each allocation and release to `arena.account`, so this must be the account of the key that is
+ * changed. Without rules it charges nothing.
  *
- * Invariant 1: between operations an account has the bytes that Keyspace.memoryOf returns for its keys, and those of its deleted values that are
- *              not freed yet.
+ * Invariant 1: between operations an account has the bytes that Keyspace.memoryOf returns for its keys, and those of
+ *              its deleted values that are not freed yet.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 

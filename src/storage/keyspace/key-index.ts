@@ -1,16 +1,20 @@
 /**
- * What a secondary index needs of a shard: memory of its own, and the names of the keys of database 0 that have changed since it read them.
- * The keyspace only notes names, so a write never runs code of the index. The index takes them when it likes, and reads the present values.
+ * What a secondary index needs of a shard: memory of its own, and the names of the keys of database 0 that have changed
+ * since it read them. The keyspace only notes names, so a write never runs code of the index. The index takes them when
+ * it likes, and reads the present values.
  *
  *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors | progress |
  *            | Float64 for each memory rule: the bytes that the index has charged to it |
  *   prefixes | count | where each ends, after the end of these words | their bytes, in ascending order |
  *   entry    | hash | key bytes | next entry | key … |           in the table, and in a queue from `first` to `last`
  *
- * The arena is not that of the data, so snapshots and the undo of scripts copy none of it. All methods need the shard's latch.
+ * The arena is not that of the data, so snapshots and the undo of scripts copy none of it. All methods need the shard's
+ * latch.
  *
- * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was taken after its last change.
- * Invariant 2: whatever would break invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must then read all keys again.
+ * Invariant 1: while `isFollowing`, each followed key that has changed since `follow` is in the queue, or was taken
+ *              after its last change.
+ * Invariant 2: whatever would break invariant 1 (a flush, a swap, lack of memory) calls `reset`. The index must then
+ *              read all keys again.
  */
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
@@ -61,9 +65,15 @@ export function createKeyIndexMemory(pool: PoolMemory): KeyIndexMemory {
 export class KeyIndex {
   /** It counts for maxmemory. */
   readonly arena: Arena;
-  /** The index sets this when it reads keys. An operation that is undone afterwards resets it, because it may have seen the undone changes. */
+  /**
+   * The index sets this when it reads keys. An operation that is undone afterwards resets it, because it may have seen
+   * the undone changes.
+   */
   hasReadKeys = false;
-  /** Lets the index drop a key that has just been removed, so that eviction sees the memory that it has freed. The index sets it in each thread. */
+  /**
+   * Lets the index drop a key that has just been removed, so that eviction sees the memory that it has freed. The index
+   * sets it in each thread.
+   */
   dropKey: ((key: Buffer) => void) | null = null;
   private readonly words: Int32Array;
   private readonly ruleBytes: Float64Array;
@@ -118,8 +128,8 @@ export class KeyIndex {
   }
 
   /**
-   * From now on notes the keys that have one of the prefixes and one of the types. `types` has bit n for type id n. The prefixes
-   * ascend, and none begins with another. Returns false, and changes nothing, if there is no memory.
+   * From now on notes the keys that have one of the prefixes and one of the types. `types` has bit n for type id n. The
+   * prefixes ascend, and none begins with another. Returns false, and changes nothing, if there is no memory.
    */
   follow(types: number, prefixes: readonly Buffer[]): boolean {
     const { arena, words } = this;
@@ -160,7 +170,9 @@ export class KeyIndex {
     return ((this.words[TYPES] >>> type) & 1) !== 0;
   }
 
-  /** Notes a change of the key buf[start, end), whose type is followed. `keys` is the number of keys in the database. */
+  /**
+   * Notes a change of the key buf[start, end), whose type is followed. `keys` is the number of keys in the database.
+   */
   record(hash: number, buf: Buffer, start: number, end: number, keys: number): void {
     const { arena, table, words } = this;
     if (!this.hasPrefix(buf, start, end) || this.isUntouched(hash, buf, start, end)) return;
@@ -211,8 +223,9 @@ export class KeyIndex {
   }
 
   /**
-   * Lets `visit` work on the oldest name of the queue, which must not be empty. It must not keep the bytes. If it returns null, the name is
-   * removed. Otherwise the next call, on any thread, gets the number that it has returned; the first gets 0. A change in between notes the key again.
+   * Lets `visit` work on the oldest name of the queue, which must not be empty. It must not keep the bytes. If it
+   * returns null, the name is removed. Otherwise the next call, on any thread, gets the number that it has returned;
+   * the first gets 0. A change in between notes the key again.
    */
   takeSome(visit: (key: NotedKey, progress: number) => number | null): void {
     const { arena, words } = this;

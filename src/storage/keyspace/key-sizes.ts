@@ -1,12 +1,15 @@
 /**
- * How many keys of a shard have which size, for INFO keysizes: bytes of strings, elements of lists, sets, sorted sets and hashes.
+ * How many keys of a shard have which size, for INFO keysizes: bytes of strings, elements of lists, sets, sorted sets
+ * and hashes.
  *
- *   Int32 for each database, type and size class. Class 0 is the size 0, and class c has the sizes from 2^(c - 1) up to 2^c - 1.
+ *   Int32 for each database, type and size class. Class 0 is the size 0, and class c has the sizes from 2^(c - 1) up to
+ *   2^c - 1.
  *
- * The counts change under the shard's latch, and only when a key comes, goes or changes its class. They lie apart from the root words, which
- * each script copies for its undo.
+ * The counts change under the shard's latch, and only when a key comes, goes or changes its class. They lie apart from
+ * the root words, which each script copies for its undo.
  *
- * Invariant 1: between operations each linked entry of these types is counted once, in the class that EntryBlocks.sizeClassOf returns.
+ * Invariant 1: between operations each linked entry of these types is counted once, in the class that
+ *              EntryBlocks.sizeClassOf returns.
  */
 import { TYPE_HASH } from './entry.ts';
 
@@ -29,7 +32,10 @@ export function createKeySizes(databases: number): SharedArrayBuffer {
 export class KeySizes {
   private readonly counts: Int32Array;
   private isUndoable = false;
-  /** Pairs of an index and its count at `beginUndoable`, in before[0, beforeEnd). A Map would allocate in each script that makes a key. */
+  /**
+   * Pairs of an index and its count at `beginUndoable`, in before[0, beforeEnd). A Map would allocate in each script
+   * that makes a key.
+   */
   private readonly before: number[] = [];
   private beforeEnd = 0;
   /** A flag per index: 1 if it is in `before`. */

@@ -1,5 +1,6 @@
 /**
- * The 24 usage bits of an entry, by which `maxmemory-policy` chooses the keys to evict. The policy decides what they count:
+ * The 24 usage bits of an entry, by which `maxmemory-policy` chooses the keys to evict. The policy decides what they
+ * count:
  *
  *   recency       monotonic seconds of the last use (lru)
  *   modification  monotonic seconds of the last change (lrm)
@@ -48,8 +49,8 @@ export class KeyUsage {
   }
 
   /**
-   * Returns the usage value for `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With `frequency` it has one more bit, so
-   * that it differs from the bits of every key: each use counts.
+   * Returns the usage value for `seconds`, for Keyspace.clock. Its lower 24 bits are those of a new key. With
+   * `frequency` it has one more bit, so that it differs from the bits of every key: each use counts.
    */
   clockAt(seconds: number): number {
     if (this.mode !== USAGE.frequency) return seconds & USAGE_MASK;

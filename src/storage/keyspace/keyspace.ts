@@ -1,8 +1,8 @@
 /**
  * The keys of one shard: finds, creates, changes, moves and removes the entries of its databases.
  *
- * Each thread has one Keyspace per shard. All its state is in shared memory (the arena and the root words), so the objects of
- * different threads are interchangeable. Every method is called under the shard's latch.
+ * Each thread has one Keyspace per shard. All its state is in shared memory (the arena and the root words), so the
+ * objects of different threads are interchangeable. Every method is called under the shard's latch.
  *
  *   root words (Int32), R = rootCount:
  *     R  root of the table of each database
@@ -13,8 +13,9 @@
  *     R… only with hasSlotIndex: the entries by hash slot        slot-index.ts
  *     …  bytes of keys by memory rule                          key-accounts.ts
  *
- * Clients can select databases 0 … `databases` - 1. The others, up to `rootCount` - 1, are hidden: commands, journal, snapshots and
- * active expiry do not see their keys. Their memory is counted and freed like any other, and `swap` makes their keys visible.
+ * Clients can select databases 0 … `databases` - 1. The others, up to `rootCount` - 1, are hidden: commands, journal,
+ * snapshots and active expiry do not see their keys. Their memory is counted and freed like any other, and `swap` makes
+ * their keys visible.
  *
  * Invariant 1: a root word is 0 until the database needs what it refers to.
  * Invariant 2: no method throws after its first change, provided that `reserve` returned true for what it allocates.
@@ -83,7 +84,10 @@ export class Keyspace extends EntryBlocks {
   index: KeyIndex | null = null;
   private readonly dropped: DroppedTables;
 
-  /** `hasher` hashes keys and the members of structures. Without `sizes`, the counts of key sizes are those of this object alone. */
+  /**
+   * `hasher` hashes keys and the members of structures. Without `sizes`, the counts of key sizes are those of this
+   * object alone.
+   */
   constructor(
     shard: number,
     arena: Arena,
@@ -129,13 +133,18 @@ export class Keyspace extends EntryBlocks {
     return this.roots[db];
   }
 
-  /** Returns the entry of a key, or 0. Does not check the expiry time: an expired entry is found until it is removed. */
+  /**
+   * Returns the entry of a key, or 0. Does not check the expiry time: an expired entry is found until it is removed.
+   */
   find(db: number, hash: number, bytes: Buffer, start: number, end: number): number {
     const root = this.roots[db];
     return root === 0 ? 0 : this.table.find(root, hash, bytes, start, end);
   }
 
-  /** Returns true if allocations of up to `bytes` in total, none over `largestBytes`, will succeed (rule "nothing fails under a latch"). */
+  /**
+   * Returns true if allocations of up to `bytes` in total, none over `largestBytes`, will succeed
+   * (rule "nothing fails under a latch").
+   */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     return this.arena.reserve(bytes, largestBytes);
   }
@@ -221,8 +230,8 @@ export class Keyspace extends EntryBlocks {
   // ---- values
 
   /**
-   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `expiry` is unix ms, NO_EXPIRY or
-   * KEEP_EXPIRY. The value bytes must not be in this arena. Returns the entry.
+   * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `expiry` is unix ms,
+   * NO_EXPIRY or KEEP_EXPIRY. The value bytes must not be in this arena. Returns the entry.
    */
   setString(
     db: number,
@@ -253,8 +262,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Works like `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this arena (Arena.allocatePrivate). The
-   * entry takes over the block.
+   * Works like `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this
+   * arena (Arena.allocatePrivate). The entry takes over the block.
    */
   setPrivate(
     db: number,
@@ -276,8 +285,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Changes the length of a string: keeps its bytes, fills growth with zeros, makes it RAW. Returns the entry, which may be
-   * another one; the v registers cover the new value, which the caller may change.
+   * Changes the length of a string: keeps its bytes, fills growth with zeros, makes it RAW. Returns the entry, which
+   * may be another one; the v registers cover the new value, which the caller may change.
    */
   resizeString(db: number, hash: number, h: number, newBytes: number): number {
     const oldBytes = this.valueBytes(h);
@@ -306,8 +315,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `expiry` is unix ms or NO_EXPIRY. The
-   * entry takes over the structure. Returns the entry.
+   * Makes a structure the value of a key, in place of `old` (0: none), whose value is freed. `expiry` is unix ms or
+   * NO_EXPIRY. The entry takes over the structure. Returns the entry.
    */
   createStructure(
     db: number,
@@ -338,7 +347,10 @@ export class Keyspace extends EntryBlocks {
     return h;
   }
 
-  /** Stores the root and encoding that the structure of an entry has now, and counts its new size. Call it after each change of a structure. */
+  /**
+   * Stores the root and encoding that the structure of an entry has now, and counts its new size. Call it after each
+   * change of a structure.
+   */
   setStructure(db: number, h: number, root: number, encoding: number): void {
     if (this.index?.isFollowing === true) this.markChange(db, h);
     const type = this.typeOf(h);
@@ -369,7 +381,10 @@ export class Keyspace extends EntryBlocks {
 
   // ---- expiry times and names
 
-  /** Returns a number that falls whenever entry `h`, or a field of it, expires. Returns 0 if there is no such key at unix ms `ms`. */
+  /**
+   * Returns a number that falls whenever entry `h`, or a field of it, expires. Returns 0 if there is no such key at
+   * unix ms `ms`.
+   */
   unexpiredParts(h: number, ms: number): number {
     if (h === 0 || (this.expiryOf(h) >= 0 && this.expiryOf(h) <= ms)) return 0;
     if (this.typeOf(h) !== TYPE_HASH) return 1;
@@ -377,7 +392,10 @@ export class Keyspace extends EntryBlocks {
     return this.values.hashes.liveFields();
   }
 
-  /** Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or shrinks. */
+  /**
+   * Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or
+   * shrinks.
+   */
   setExpiry(db: number, h: number, expiry: number): number {
     if (this.index?.isFollowing === true) this.markChange(db, h);
     const i32 = this.arena.i32[h >>> SEGMENT_SHIFT];
@@ -406,8 +424,8 @@ export class Keyspace extends EntryBlocks {
   }
 
   /**
-   * Moves an entry of any type to another key or database of this shard, where that key must be absent. Value, expiry time and access
-   * clock stay the same. Returns the entry.
+   * Moves an entry of any type to another key or database of this shard, where that key must be absent. Value, expiry
+   * time and access clock stay the same. Returns the entry.
    */
   rename(dbFrom: number, h: number, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): number {
     const { accounts, arena } = this;
@@ -523,7 +541,9 @@ export class Keyspace extends EntryBlocks {
     if (this.accounts.rules !== null) for (let db = 0; db < this.rootCount; db++) this.countKeys(db, 1);
   }
 
-  /** Returns the bytes of the entry and its value. A large structure is estimated from `samples` elements; 0 means all. */
+  /**
+   * Returns the bytes of the entry and its value. A large structure is estimated from `samples` elements; 0 means all.
+   */
   memoryOf(h: number, samples: number): number {
     const type = this.typeOf(h);
     const own = this.arena.blockBytes(h);
@@ -538,7 +558,10 @@ export class Keyspace extends EntryBlocks {
     return this.values.objectsPending !== 0 || !this.dropped.isEmpty || this.slots?.hasDropped === true;
   }
 
-  /** Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries. Returns true while there is more. */
+  /**
+   * Frees up to `budget` blocks of dropped values, or buckets of dropped tables with their entries. Returns true while
+   * there is more.
+   */
   freeDropped(budget: number): boolean {
     this.arena.account = NO_KEY;
     return this.values.freeStep(budget) || this.dropped.freeStep(budget) || this.slots?.freeStep(budget) === true;

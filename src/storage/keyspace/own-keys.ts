@@ -1,4 +1,7 @@
-/** Names of the keys that the server writes by itself: sessions of CLIENT ONCE, histories, and markers of slots. All texts are latin1. */
+/**
+ * Names of the keys that the server writes by itself: sessions of CLIENT ONCE, histories, and markers of slots. All
+ * texts are latin1.
+ */
 import { MAX_KEY_BYTES } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
@@ -10,7 +13,8 @@ const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
 const HASH_TAG = /^[^{]*\{([^}]+)\}/;
 
 /**
- * Returns the key of a CLIENT ONCE session. A hash tag in `session` decides the slot. The user's name is in hex, so no two pairs give the same key.
+ * Returns the key of a CLIENT ONCE session. A hash tag in `session` decides the slot. The user's name is in hex, so no
+ * two pairs give the same key.
  */
 export function sessionKey(session: string, user: string): Buffer {
   return Buffer.from(`${SESSION_PREFIX}${session}:${Buffer.from(user, 'latin1').toString('hex')}`, 'latin1');
@@ -55,7 +59,9 @@ export function keyOfHistory(name: string): string | null {
   return historyKey(Buffer.from(key, 'latin1'), 0, key.length).toString('latin1') === name ? key : null;
 }
 
-/** Checks quickly, without making a string, whether a key can be a history. Returns false for nearly all other names. */
+/**
+ * Checks quickly, without making a string, whether a key can be a history. Returns false for nearly all other names.
+ */
 export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolean {
   if (buf[start] !== OPENING_BRACE || end - start > MAX_KEY_BYTES) return false;
   let at = start;

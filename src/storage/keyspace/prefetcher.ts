@@ -1,10 +1,10 @@
 /**
- * Loads the memory that several commands are about to use into the processor's caches: first the table buckets of all keys, then their
- * likely entries, then the roots of their structures. A single look-up waits two or three times for memory; here many loads run in
- * parallel.
+ * Loads the memory that several commands are about to use into the processor's caches: first the table buckets of all
+ * keys, then their likely entries, then the roots of their structures. A single look-up waits two or three times for
+ * memory; here many loads run in parallel.
  *
- * Reads shared memory without its latch. Nothing it reads is used: a handle that another thread is changing leads at worst to a
- * wrong address.
+ * Reads shared memory without its latch. Nothing it reads is used: a handle that another thread is changing leads at
+ * worst to a wrong address.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -73,7 +73,8 @@ export class Prefetcher {
       if (words !== undefined) seen += words[(bucket & OFFSET_MASK) << 2];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
-    // This loop has only loads, so they run in parallel. It reads the second half of the line, as an entry may reach into the next one.
+    // This loop has only loads, so they run in parallel. It reads the second half of the line, as an entry may reach
+    // into the next one.
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       const words = spaces[i].arena.i32[entry >>> SEGMENT_SHIFT];

@@ -1,8 +1,10 @@
 /**
- * The entries of a shard by hash slot, where keys are split by slot: a second hash table per slot, over the entries of the database's table.
+ * The entries of a shard by hash slot, where keys are split by slot: a second hash table per slot, over the entries of
+ * the database's table.
  *
  *   root words   the directory of each database, 0 = none | the first dropped directory | bytes of the index (Float64)
- *   directory    the table of each of the 16 384 slots | if dropped: the next dropped directory, the number of freed slots
+ *   directory    the table of each of the 16 384 slots | if dropped: the next dropped directory, the number of freed
+ *                slots
  *
  * Only Keyspace and defragmentation change it. Every method but `bytes` is called under the shard's latch.
  *
@@ -79,8 +81,8 @@ export class SlotIndex {
   }
 
   /**
-   * Returns up to `max` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks again would pass more and more
-   * empty buckets if each call began with the first.
+   * Returns up to `max` entries of a slot, from the bucket that `random` picks. A caller that removes them and asks
+   * again would pass more and more empty buckets if each call began with the first.
    */
   entries(db: number, slot: number, max: number, random: number): Int32Array {
     const entries = new Int32Array(Math.min(max, this.count(db, slot)));
@@ -161,7 +163,10 @@ export class SlotIndex {
     return roots[this.droppedRoot] !== 0;
   }
 
-  /** Moves the tables of a database out of sparse slabs, but not their entries. Returns true if the next step must continue. */
+  /**
+   * Moves the tables of a database out of sparse slabs, but not their entries. Returns true if the next step must
+   * continue.
+   */
   defragment(db: number, mover: BlockMover): boolean {
     const directory = this.roots[this.firstRoot + db];
     if (directory === 0) return false;
@@ -185,7 +190,10 @@ export class SlotIndex {
     if (entries.size > 0) throw new Error(`${entries.size} keys are missing in the index by slot`);
   }
 
-  /** Returns the slot of an entry's key. It does not use Keyspace.key, because callers of Keyspace rely on its registers. */
+  /**
+   * Returns the slot of an entry's key. It does not use Keyspace.key, because callers of Keyspace rely on its
+   * registers.
+   */
   private slotOfEntry(h: number): number {
     const meta = this.word(h, WORD_META);
     const w = (h & OFFSET_MASK) << 2;

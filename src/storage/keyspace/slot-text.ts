@@ -1,6 +1,6 @@
 /**
- * Sets of slots as text: `0-5 7 9`. Scattered slots make 13,000 ranges, and each moved slot renews the tables of all threads. As text, a
- * set that has not changed costs only a copy.
+ * Sets of slots as text: `0-5 7 9`. Scattered slots make 13,000 ranges, and each moved slot renews the tables of all
+ * threads. As text, a set that has not changed costs only a copy.
  */
 import type { JsonCodec } from '../../../native-free-shm/sync/shared-json.ts';
 

@@ -51,8 +51,9 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 }
 
 /**
- * Returns the shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create` assigns them to nodes. The
- * journals of a data set are divided by this map. With `isStriped` the slots take turns instead, so the range of one node uses all shards.
+ * Returns the shard of each slot, one byte per slot: contiguous ranges of equal size, as `redis-cli --cluster create`
+ * assigns them to nodes. The journals of a data set are divided by this map. With `isStriped` the slots take turns
+ * instead, so the range of one node uses all shards.
  */
 export function createSlotMap(shards: number, isStriped = false): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(SLOTS);

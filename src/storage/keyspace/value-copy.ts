@@ -1,6 +1,6 @@
 /**
- * Copies an old version of a value into a private keyspace, in steps: `read` takes a piece under the shard's latch, `build` adds it to the
- * copy and needs no latch. Other copies may use the keyspace between two steps.
+ * Copies an old version of a value into a private keyspace, in steps: `read` takes a piece under the shard's latch,
+ * `build` adds it to the copy and needs no latch. Other copies may use the keyspace between two steps.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';

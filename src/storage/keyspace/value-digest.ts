@@ -3,7 +3,10 @@ import { hash } from 'node:crypto';
 
 export const DIGEST_BYTES = 20;
 
-/** Returns the SHA-1 with one character per byte: a Hash object and a Buffer for each element would cost more than the hashing. */
+/**
+ * Returns the SHA-1 with one character per byte: a Hash object and a Buffer for each element would cost more than the
+ * hashing.
+ */
 function sha1(bytes: Uint8Array): string {
   return hash('sha1', bytes, 'binary');
 }

@@ -1,5 +1,6 @@
 /**
- * The structures of one shard: an object per type, and the dropped values: large ones without a key, which are freed in steps.
+ * The structures of one shard: an object per type, and the dropped values: large ones without a key, which are freed in
+ * steps.
  *
  *   dropped value (16 bytes):  | next one | root | bits 0..7 type, 8..31 account of its key | encoding |    a chain that begins in a root word
  *   root words:                [ first dropped value | objects to be freed | objects freed in steps ]      DROPPED_WORDS
@@ -75,7 +76,10 @@ export class Values {
     this.roots[this.firstDropped + FREED]++;
   }
 
-  /** The number of keys of flushed databases, and of large values, that are still to be freed. A plain read, like `objectsFreed`. */
+  /**
+   * The number of keys of flushed databases, and of large values, that are still to be freed. A plain read, like
+   * `objectsFreed`.
+   */
   get objectsPending(): number {
     return this.roots[this.firstDropped + PENDING];
   }

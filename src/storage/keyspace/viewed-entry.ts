@@ -64,7 +64,10 @@ export class ViewedEntry {
     return this.expiry !== NO_EXPIRY && this.expiry <= ms;
   }
 
-  /** Opens the block with the bytes of a string, and returns their offset in the view's buffer. Call it only once after `entry`. */
+  /**
+   * Opens the block with the bytes of a string, and returns their offset in the view's buffer. Call it only once after
+   * `entry`.
+   */
   protected openString(): number {
     const { blocks } = this;
     if ((this.meta & LARGE) === 0) return this.keyEnd;

@@ -1,6 +1,6 @@
 /**
- * The slots whose keys are being imported or deleted. These keys are a copy of another node's. They neither expire nor are they
- * evicted, because that node may have changed them since. KEYS, SCAN, RANDOMKEY and DBSIZE leave them out.
+ * The slots whose keys are being imported or deleted. These keys are a copy of another node's. They neither expire nor
+ * are they evicted, because that node may have changed them since. KEYS, SCAN, RANDOMKEY and DBSIZE leave them out.
  *
  *   Int32   for each slot: how often it is hidden | the sum
  */
@@ -32,7 +32,10 @@ export class HiddenSlots {
     this.add(slots, -1);
   }
 
-  /** Returns true if the entry's slot is hidden. The latch must be held. May load the key of the entry into the registers of `ks`. */
+  /**
+   * Returns true if the entry's slot is hidden. The latch must be held. May load the key of the entry into the
+   * registers of `ks`.
+   */
   hasEntry(ks: Keyspace, h: number): boolean {
     if (this.counts[SUM] === 0) return false;
     ks.key(h);

@@ -3,7 +3,10 @@ import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/me
 
 /** The address space per shard. It is committed as it is used. */
 const INTEREST_ARENA_BYTES = 64 << 20;
-/** Root words after those of the databases: numbers of watches, of waiters, of keys with waiters, of keys with `group` waiters, of watched keys, of locks. */
+/**
+ * Root words after those of the databases: numbers of watches, of waiters, of keys with waiters, of keys with `group`
+ * waiters, of watched keys, of locks.
+ */
 const COUNTS = 6;
 
 export interface InterestMemory {

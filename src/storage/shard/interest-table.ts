@@ -1,7 +1,7 @@
 /**
- * The keys of one shard that clients watch (WATCH) or wait for (BLPOP and similar commands). In an arena apart from the data
- * (rule "control memory is apart"), under the shard's latch (rule "serve before release", rule "watches live in the shard").
- * waiter-queues.ts has the queues of blocked clients.
+ * The keys of one shard that clients watch (WATCH) or wait for (BLPOP and similar commands). In an arena apart from the
+ * data (rule "control memory is apart"), under the shard's latch (rule "serve before release",
+ * rule "watches live in the shard"). waiter-queues.ts has the queues of blocked clients.
  *
  *   roots (Int32)   [table root per database | numbers of: watches | waiters | keys with waiters | keys with `group` waiters |
  *                   watched keys | locks]
@@ -9,13 +9,16 @@
  *                   7 bit 0: served at the end of this operation, above: number of `group` waiters | key
  *   watch           word 0 entry | 1 next | 2 previous | 3 index of the client's watch word | 4 its ticket | 5 the key was expired
  *
- * A client's watch word holds an even *ticket* until a watched key changes, then the ticket plus one. To end its watches the client takes
- * a new ticket: watches with the old one have no effect, and are removed when the latch is free.
+ * A client's watch word holds an even *ticket* until a watched key changes, then the ticket plus one. To end its
+ * watches the client takes a new ticket: watches with the old one have no effect, and are removed when the latch is
+ * free.
  *
  * Invariant 1: an entry exists exactly while its key has a watch, a waiter or a lock.
- * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest exactly while the shard has a watch or a waiter.
- * Invariant 3: a watch word goes from ticket to ticket + 1 by compare-exchange under the latch of the changed shard, and to a new ticket
- *              only by its client's own thread. A thread with the latches of all keys that a client watches sees every mark.
+ * Invariant 2: INTEREST.watches and INTEREST.waiters are set in SHARD.interest exactly while the shard has a watch or a
+ *              waiter.
+ * Invariant 3: a watch word goes from ticket to ticket + 1 by compare-exchange under the latch of the changed shard,
+ *              and to a new ticket only by its client's own thread. A thread with the latches of all keys that a client
+ *              watches sees every mark.
  */
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -60,7 +63,10 @@ export class InterestTable {
   private readonly locksRoot: number;
   readonly found: number[] = [];
 
-  /** `ks` is the keyspace of the same shard, and `header` the Int32 words of its header. `watchWords` are the watch words of all clients. */
+  /**
+   * `ks` is the keyspace of the same shard, and `header` the Int32 words of its header. `watchWords` are the watch
+   * words of all clients.
+   */
   constructor(memory: InterestMemory, ks: Keyspace, header: Int32Array, watchWords: Int32Array) {
     this.arena = new Arena(memory.arena);
     this.table = new HashTable(this.arena, ENTRY_BYTES, ENTRY_BYTES);
@@ -155,8 +161,8 @@ export class InterestTable {
   // ---- watches
 
   /**
-   * Adds a watch of the client whose watch word, at `watchIndex`, holds `ticket`. Returns its handle, 0 if the arena is full, or -1 if the watch
-   * exists.
+   * Adds a watch of the client whose watch word, at `watchIndex`, holds `ticket`. Returns its handle, 0 if the arena is
+   * full, or -1 if the watch exists.
    */
   watch(
     db: number,
@@ -235,7 +241,9 @@ export class InterestTable {
     Atomics.compareExchange(this.watchWords, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
   }
 
-  /** Marks the watches of a key that has changed. Removing a key that was expired when the watch began does not count. */
+  /**
+   * Marks the watches of a key that has changed. Removing a key that was expired when the watch began does not count.
+   */
   touched(db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = this.find(db, hash, buf, start, end);
     if (h === 0) return;
@@ -279,7 +287,10 @@ export class InterestTable {
     }
   }
 
-  /** Updates one watch for a swap. A key that is expired in both databases, or absent in one and expired in the other, does not change. */
+  /**
+   * Updates one watch for a swap. A key that is expired in both databases, or absent in one and expired in the other,
+   * does not change.
+   */
   private swapWatched(watch: number, before: number, after: number, afterExpired: boolean): void {
     if (this.word(watch, WAS_EXPIRED) !== 0) {
       if (after === 0) this.setWord(watch, WAS_EXPIRED, 0);

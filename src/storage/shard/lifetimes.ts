@@ -1,4 +1,7 @@
-/** Estimates `avg_ttl` of INFO: ShardMaintenance samples expiry times under the latch, INFO reads the results in the shard headers. */
+/**
+ * Estimates `avg_ttl` of INFO: ShardMaintenance samples expiry times under the latch, INFO reads the results in the
+ * shard headers.
+ */
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { SHARD_F64, type ShardHeader } from './shared-memory.ts';
 

@@ -1,6 +1,7 @@
 /**
- * The address space of the pools that shards take their pages from. It is reserved at the start and follows what the process can get, not
- * `maxmemory`: so that setting can be raised, and no thread ever meets a handle into a segment that it does not know.
+ * The address space of the pools that shards take their pages from. It is reserved at the start and follows what the
+ * process can get, not `maxmemory`: so that setting can be raised, and no thread ever meets a handle into a segment
+ * that it does not know.
  */
 import type { AddressLimits } from '../../env/address-space.ts';
 
@@ -24,7 +25,10 @@ export interface PoolCapacity {
   readonly arenaBytes: number;
 }
 
-/** Returns one pool that can hold all memory. Where handles do not reach that far, it returns several, with twice the space together. */
+/**
+ * Returns one pool that can hold all memory. Where handles do not reach that far, it returns several, with twice the
+ * space together.
+ */
 export function poolCapacity(
   { memoryBytes, addressBytes }: AddressLimits,
   shards: number,
@@ -43,8 +47,8 @@ export function spareBytes(dataBytes: number): number {
 }
 
 /**
- * Returns the bounds for those who take spare pages without asking. In a small address space they get a quarter of them each, as do the two
- * kinds of snapshots.
+ * Returns the bounds for those who take spare pages without asking. In a small address space they get a quarter of them
+ * each, as do the two kinds of snapshots.
  */
 export function logCapacity(
   { arenaBytes }: PoolCapacity,

@@ -1,5 +1,6 @@
 /**
- * The texts of the active rules (durability-rule, memory-rule, history-rule) in the process words, where all threads see them change at once.
+ * The texts of the active rules (durability-rule, memory-rule, history-rule) in the process words, where all threads
+ * see them change at once.
  */
 import { PROCESS, RULES_TEXT_BYTES } from './shared-memory.ts';
 

@@ -111,7 +111,9 @@ export class ShardAccess {
     return sum;
   }
 
-  /** Returns the active CLIENT PAUSE: monotonic ms of its end (0 if there is none), and whether it pauses all commands. */
+  /**
+   * Returns the active CLIENT PAUSE: monotonic ms of its end (0 if there is none), and whether it pauses all commands.
+   */
   pauseState(): { endMs: number; all: boolean } {
     const bits = this.stateBits();
     const endMs = (bits & PAUSE_BITS) === 0 ? 0 : this.pauseEnd[0];
@@ -126,8 +128,8 @@ export class ShardAccess {
   }
 
   /**
-   * Checks that this thread holds no latch. Throws if it does: the latch was never released, the shard is unusable, and the process
-   * must end (rule "half a change ends the process").
+   * Checks that this thread holds no latch. Throws if it does: the latch was never released, the shard is unusable, and
+   * the process must end (rule "half a change ends the process").
    */
   mustHoldNothing(): void {
     const shard = heldByMe(this.latches);

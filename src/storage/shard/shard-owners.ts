@@ -1,10 +1,11 @@
 /**
  * Which worker owns each shard, and how many workers there are. Only the acceptor writes this table.
  *
- * An owner maintains its shards and gets the commands that are forwarded to them. The latch protects the data, so a thread that still
- * sees the previous owner does no harm, and a move copies nothing.
+ * An owner maintains its shards and gets the commands that are forwarded to them. The latch protects the data, so a
+ * thread that still sees the previous owner does no harm, and a move copies nothing.
  *
- * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher number retires.
+ * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher
+ *              number retires.
  */
 
 const IN_SERVICE = 0;

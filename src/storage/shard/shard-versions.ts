@@ -1,10 +1,12 @@
 /**
- * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. The shard's latch must be held.
+ * Tells whether keys of a shard have changed: for OBJECT VERSION, and for the snapshots of connections. The shard's
+ * latch must be held.
  *
  *   Float64 words   words of BlockVersions │ era │ last epoch │ epoch of the last change of all keys │ … │ COUNTERS words, by key hash
  *
- * A version is the era and a counter. The era is random, so versions of other processes, and of data that was replaced, never come back.
- * The journal's change table cannot serve here: its positions stand still without a journal, and repeat after a crash.
+ * A version is the era and a counter. The era is random, so versions of other processes, and of data that was replaced,
+ * never come back. The journal's change table cannot serve here: its positions stand still without a journal, and
+ * repeat after a crash.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -42,7 +44,10 @@ export function newEra(random32: () => number): number {
   return (random32() >>> 12) * 2 ** 32 + random32() + 1;
 }
 
-/** Counts the changes of one shard's keys by key hash, and tracks which keys have changed since each open snapshot began. */
+/**
+ * Counts the changes of one shard's keys by key hash, and tracks which keys have changed since each open snapshot
+ * began.
+ */
 export class ShardVersions {
   readonly blocks: BlockVersions;
   private readonly words: Float64Array;

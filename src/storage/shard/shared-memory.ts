@@ -1,5 +1,6 @@
 /**
- * The shared memory of the keys and of the threads' coordination. The acceptor creates it and posts it to the other threads.
+ * The shared memory of the keys and of the threads' coordination. The acceptor creates it and posts it to the other
+ * threads.
  *
  *   process words (Int32)    state bits, latch priority, heartbeats and doorbells of all threads    one for the process
  *   slot map                 the shard of each hash slot                                         one for the process
@@ -45,7 +46,10 @@ const RULES_AT =
 
 /** Offsets in the process words; areas of native-free-shm begin on cache lines. */
 export const PROCESS = {
-  /** Bits of STATE, which refuse or delay commands. Read by the gate and again under the latch (rule "decide under the latch"). */
+  /**
+   * Bits of STATE, which refuse or delay commands. Read by the gate and again under the latch
+   * (rule "decide under the latch").
+   */
   state: 0,
   /** It is 1 if DEBUG SET-SKIP-CHECKSUM-VALIDATION 1 is active. */
   checksumsSkipped: 1,
@@ -53,17 +57,25 @@ export const PROCESS = {
   expiryPaused: 2,
   /** Bits of NOTIFY: there are listeners for changes of any key. Changed under all latches. */
   notify: 3,
-  /** Version of the durability rules (rule "durability by key"), and whether there are any. Changed under all latches. */
+  /**
+   * Version of the durability rules (rule "durability by key"), and whether there are any. Changed under all latches.
+   */
   durabilityRules: 6,
   /** The same as `durabilityRules`, for the memory rules. */
   memoryRules: 9,
   /** The directory in which the journals were opened last (src/server/persistence/directory-claim.ts), 0 = none. */
   claimedDirectory: 7,
-  /** The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none. Taken by compare-exchange. */
+  /**
+   * The work on all files of the data set that is in progress (src/server/persistence/data-set-lock.ts), 0 = none.
+   * Taken by compare-exchange.
+   */
   dataSetTurn: 8,
   /** It is 1 if a thread is in idle mode, because no commands come (src/server/threads/idle-mode.ts). */
   idle: 10,
-  /** It is 1 from the request to shut down, so also while the server still hands its duties over. The acceptor writes it. */
+  /**
+   * It is 1 from the request to shut down, so also while the server still hands its duties over. The acceptor writes
+   * it.
+   */
   stopping: 12,
   /** The monotonic time in seconds that the use of keys is recorded by (keyspace/key-usage.ts). */
   usageSeconds: 13,
@@ -91,7 +103,9 @@ export const PROCESS = {
 } as const;
 const PROCESS_WORDS = PROCESS.historyRulesText + RULES_WORDS;
 
-/** The thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers. */
+/**
+ * The thread number of the acceptor. Worker i has FIRST_WORKER + i, the journal thread the number after the workers.
+ */
 export const ACCEPTOR = 1;
 export const FIRST_WORKER = 2;
 
@@ -109,7 +123,9 @@ export const STATE = {
   saveFailed: 32,
   /** Snapshots use all the memory that they may: writes wait (rule "announce before changing"). Set by any thread. */
   snapshotFull: 64,
-  /** Another thread has run a script or function for longer than busy-reply-threshold. Each worker detects this itself. */
+  /**
+   * Another thread has run a script or function for longer than busy-reply-threshold. Each worker detects this itself.
+   */
   scriptBusy: 128,
   functionBusy: 256,
   /** There are fewer good replicas than min-replicas-to-write: writes are refused with NOREPLICAS. */
@@ -126,13 +142,15 @@ export const STATE = {
    * This node may be unable to run some commands, reads too: each must pass Placement.admit. It can stay set for ever.
    */
   asksPlacement: 16384,
-  /** A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands. */
+  /**
+   * A replica loads a small snapshot. Commands wait and get no LOADING, because Redis loads it between two commands.
+   */
   briefLoad: 32768,
 } as const;
 /**
- * The upper half of PROCESS.state is a generation. It is incremented when facts change that commands were admitted by, such as the rights of
- * users: commands that do not have their latches yet then pass the gate again. It needs no latch: what checks the state word before the change
- * holds its latches already, so later commands see its effect.
+ * The upper half of PROCESS.state is a generation. It is incremented when facts change that commands were admitted by,
+ * such as the rights of users: commands that do not have their latches yet then pass the gate again. It needs no latch:
+ * what checks the state word before the change holds its latches already, so later commands see its effect.
  */
 export const STATE_GENERATION = 1 << 16;
 /** The bits of the generation. */
@@ -169,23 +187,32 @@ export const READ_GATE_BITS =
   STATE.loading | STATE.briefLoad | STATE.pausedAll | STATE.stale | STATE.asksPlacement | BUSY_BITS;
 
 /**
- * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must be served that needs
- * another shard, whose latch was busy; until then only the operation that serves it runs here (rule "serve before release"). `locks`: MIGRATE
- * has locked a key (rule "a moving key does not change").
+ * Bits of SHARD.interest: a client waits for, watches or tracks a key of this shard. `settling`: a blocked client must
+ * be served that needs another shard, whose latch was busy; until then only the operation that serves it runs here
+ * (rule "serve before release"). `locks`: MIGRATE has locked a key (rule "a moving key does not change").
  */
 export const INTEREST = { waiters: 1, watches: 2, tracking: 4, settling: 32, locks: 256 } as const;
-/** Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites` marks a writable replica. */
+/**
+ * Bits of PROCESS.notify, apart from those of INTEREST: an operation reads both as one number. `localWrites` marks a
+ * writable replica.
+ */
 export const NOTIFY = { keyspaceEvents: 8, stream: 64, localWrites: 128 } as const;
 
 /** Int32 words of a shard header. */
 export const SHARD = {
   /** The latch, see native-free-shm/sync/latch.ts: 16 words, a cache line. */
   latch: 0,
-  /** It is 1 if an operation failed after its first change (rule "half a change ends the process"). Its latch stays taken. */
+  /**
+   * It is 1 if an operation failed after its first change (rule "half a change ends the process"). Its latch stays
+   * taken.
+   */
   poisoned: 32,
   /** Bits of INTEREST, set with the first registration and cleared with the last; both under the latch. */
   interest: 48,
-  /** The number of threads that have blocked clients to serve here while INTEREST.settling is set. It is used under the latch. */
+  /**
+   * The number of threads that have blocked clients to serve here while INTEREST.settling is set. It is used under the
+   * latch.
+   */
   settlers: 49,
 } as const;
 const SHARD_INT_WORDS = 256;
@@ -193,18 +220,27 @@ const SHARD_INT_WORDS = 256;
 export const SHARD_F64 = {
   /** The newest time of any operation, unix ms (rule "time per shard"). */
   newestMs: 0,
-  /** Loading of the shard: start in monotonic ms, bytes to load, bytes loaded. Written by the acceptor, the last one by the owner. */
+  /**
+   * Loading of the shard: start in monotonic ms, bytes to load, bytes loaded. Written by the acceptor, the last one by
+   * the owner.
+   */
   loadBeganMs: 1,
   loadTotalBytes: 2,
   loadedBytes: 3,
   /**
-   * The unix ms of the last estimate of average lifetimes. From `firstLifetime` on follows that of each database, in ms (lifetimes.ts). They are
-   * written under the latch.
+   * The unix ms of the last estimate of average lifetimes. From `firstLifetime` on follows that of each database, in ms
+   * (lifetimes.ts). They are written under the latch.
    */
   lifetimesMs: 4,
-  /** The uptime in ms until which the shard of a replica or follower waits for deletions while it is ahead of the clock, else 0 (shard-time.ts). */
+  /**
+   * The uptime in ms until which the shard of a replica or follower waits for deletions while it is ahead of the clock,
+   * else 0 (shard-time.ts).
+   */
   deletionTimeoutMs: 5,
-  /** How many ms the leader's clock was ahead of this node's in the last log entry. The thread that applies log entries writes it. */
+  /**
+   * How many ms the leader's clock was ahead of this node's in the last log entry. The thread that applies log entries
+   * writes it.
+   */
   leaderOffsetMs: 6,
   /** The unix ms to which the time was last set back by so much that histories began anew, or 0 if never. */
   setBackToMs: 7,
@@ -265,7 +301,10 @@ export interface SharedMemoryOptions {
   hashKey: [number, number];
 }
 
-/** Creates the memory of all shards and the process words. The system commits memory as it is used, so its size costs nothing. */
+/**
+ * Creates the memory of all shards and the process words. The system commits memory as it is used, so its size costs
+ * nothing.
+ */
 export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   const { arenaBytes } = options;
   const pools = Array.from({ length: options.pools ?? 1 }, () => createPoolMemory(arenaBytes, spareBytes(arenaBytes)));

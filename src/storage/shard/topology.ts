@@ -1,4 +1,7 @@
-/** The topology table: the nodes, their addresses and their slots. One thread replaces it as a whole, so readers never see half a change. */
+/**
+ * The topology table: the nodes, their addresses and their slots. One thread replaces it as a whole, so readers never
+ * see half a change.
+ */
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import { NodeListCodec } from '../keyspace/slot-text.ts';
@@ -32,7 +35,10 @@ export interface TopologyNode {
   slots: SlotRange[];
 }
 
-/** Which keys a node reports, if several nodes share the keys of one process. Both lists are indexed by shard. See README.md. */
+/**
+ * Which keys a node reports, if several nodes share the keys of one process. Both lists are indexed by shard. See
+ * README.md.
+ */
 export interface NodeShare {
   /** True if this node counts the shard. Exactly one node counts each shard, always the same. */
   counts: boolean[];
@@ -52,7 +58,10 @@ export interface Topology {
   shares: NodeShare[];
   /** The worker that serves the connections of each node, indexed by Session.nodePort. */
   workers: number[];
-  /** The state of the cluster, and this node's open slots with the nodes at their other ends. It is set only in cluster mode. */
+  /**
+   * The state of the cluster, and this node's open slots with the nodes at their other ends. It is set only in cluster
+   * mode.
+   */
   bus?: { isUp: boolean; migrating: [number, string][]; importing: [number, string][] };
 }
 

@@ -1,7 +1,7 @@
 /**
- * The blocked clients of one shard (BLPOP and similar commands), in order of arrival. In the arena of the interest table, under the
- * shard's latch (rule "serve before release"). A *request* holds the whole blocked command, so any thread can serve it; a *waiter* is
- * its position in the queue of one key.
+ * The blocked clients of one shard (BLPOP and similar commands), in order of arrival. In the arena of the interest
+ * table, under the shard's latch (rule "serve before release"). A *request* holds the whole blocked command, so any
+ * thread can serve it; a *waiter* is its position in the queue of one key.
  *
  *   request   word 0 first waiter | 1 index of the client's claim word | 2 its ticket | 3 its worker | 4 command id | 5 database
  *             6 options | 7 client record | 8..9 session id, low and high | 10 arguments | lengths of the arguments | their bytes
@@ -11,11 +11,11 @@
  *
  * A client that waits for keys of several shards has a request in each of them.
  *
- * Invariant 1: the client's own thread frees a request and its waiters, or the thread that has served it, which reports that. Any other
- *              thread that finds one with an old ticket only removes it from the queue.
+ * Invariant 1: the client's own thread frees a request and its waiters, or the thread that has served it, which reports
+ *              that. Any other thread that finds one with an old ticket only removes it from the queue.
  * Invariant 2: INTEREST.waiters is set exactly while a queue of the shard is not empty.
- * Invariant 3: ENTRY_STATE has READY while the entry must be served at the end of the operation that holds the latch, and counts the
- *              waiters that also stop waiting when the key is removed (kind `group`).
+ * Invariant 3: ENTRY_STATE has READY while the entry must be served at the end of the operation that holds the latch,
+ *              and counts the waiters that also stop waiting when the key is removed (kind `group`).
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -30,7 +30,10 @@ import {
 } from './interest-table.ts';
 import { INTEREST, SHARD } from './shared-memory.ts';
 
-/** The type of value that the client waits for. `group` is a stream; the client gets an error if the key is removed or has another type. */
+/**
+ * The type of value that the client waits for. `group` is a stream; the client gets an error if the key is removed or
+ * has another type.
+ */
 export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;
 export const REQUEST_OPTION = { resp3: 1, noTouch: 2, tracks: 4 } as const;
 
@@ -76,11 +79,16 @@ export interface WaiterRequest {
   sessionId: number;
 }
 
-/** One thread's access to the queues of a shard's blocked clients. Requests, waiters and entries are arena handles; 0 means none. */
+/**
+ * One thread's access to the queues of a shard's blocked clients. Requests, waiters and entries are arena handles; 0
+ * means none.
+ */
 export class WaiterQueues {
   readonly table: InterestTable;
   private readonly arena: Arena;
-  /** The index of the first of three root words: numbers of waiters, of keys with waiters, of keys with `group` waiters. */
+  /**
+   * The index of the first of three root words: numbers of waiters, of keys with waiters, of keys with `group` waiters.
+   */
   private readonly countsRoot: number;
 
   constructor(table: InterestTable) {
@@ -161,7 +169,10 @@ export class WaiterQueues {
     return true;
   }
 
-  /** Updates the numbers for a waiter that joins (by = 1) or leaves (-1). `alone` means that there is no other waiter in the queue. */
+  /**
+   * Updates the numbers for a waiter that joins (by = 1) or leaves (-1). `alone` means that there is no other waiter in
+   * the queue.
+   */
   private count(entry: number, kind: number, alone: boolean, by: number): void {
     const { table, countsRoot } = this;
     table.roots[countsRoot] += by;

@@ -1,6 +1,6 @@
 /**
- * What the keyspace needs from each type whose values are structures in the arena. A value is a root handle and an encoding number
- * (0 … 7, with a meaning per type); both are in the entry of the key.
+ * What the keyspace needs from each type whose values are structures in the arena. A value is a root handle and an
+ * encoding number (0 … 7, with a meaning per type); both are in the entry of the key.
  */
 export interface ValueKind {
   /** Returns the name that OBJECT ENCODING reports. */
@@ -9,8 +9,14 @@ export interface ValueKind {
   count(root: number, encoding: number): number;
   /** Returns the approximate number of blocks to free. It decides whether the value is freed at once or in steps. */
   freeEffort(root: number, encoding: number): number;
-  /** Frees up to about `budget` blocks of a value without a key. Returns true if there are more. The last call frees the root. Allocates nothing. */
+  /**
+   * Frees up to about `budget` blocks of a value without a key. Returns true if there are more. The last call frees the
+   * root. Allocates nothing.
+   */
   releaseStep(root: number, encoding: number, budget: number): boolean;
-  /** Returns the bytes of all blocks of the value. Blocks of single elements are estimated from `samples` of them (0 means all). */
+  /**
+   * Returns the bytes of all blocks of the value. Blocks of single elements are estimated from `samples` of them (0
+   * means all).
+   */
   memoryBytes(root: number, encoding: number, samples: number): number;
 }

@@ -1,4 +1,7 @@
-/** `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and skips bad records. */
+/**
+ * `skein check <file …>`: verifies files of a data set. On request it runs their records, cuts off a torn end, and
+ * skips bad records.
+ */
 
 import { readSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -120,7 +123,9 @@ async function checkPath(
   return isValid;
 }
 
-/** Verifies the files that an argument names, side by side. `hasCompany` means that other arguments use the pool, too. */
+/**
+ * Verifies the files that an argument names, side by side. `hasCompany` means that other arguments use the pool, too.
+ */
 function verify(path: string, pool: Pool, hasCompany: boolean): Promise<Finding[]> {
   const parts: (Finding | FileTask)[] = [];
   let bytes = 0;
@@ -142,7 +147,10 @@ function isTask(part: Finding | FileTask): part is FileTask {
   return typeof part !== 'string' && 'paths' in part;
 }
 
-/** Checks a commit log, and applies it with --fix. Returns false if it does not fit, or if the other files are incomplete without it. */
+/**
+ * Checks a commit log, and applies it with --fix. Returns false if it does not fit, or if the other files are
+ * incomplete without it.
+ */
 function settleCommitLog(directory: string, { fix }: Options): boolean {
   const path = join(directory, COMMIT_LOG);
   if (!systemFiles.exists(path)) return true;
@@ -172,13 +180,19 @@ function replayableDirectory(file: string): string | null {
   return basename(file) === TOP_MANIFEST ? dirname(file) : null;
 }
 
-/** Returns the directory of the data set or Raft member that `file` is, or belongs to. A file of a shard or region lies two levels below it. */
+/**
+ * Returns the directory of the data set or Raft member that `file` is, or belongs to. A file of a shard or region lies
+ * two levels below it.
+ */
 function enclosingData(file: string): string[] {
   const hasData = (path: string): boolean => isNodeDirectory(path) || systemFiles.exists(join(path, TOP_MANIFEST));
   return [file, dirname(file), dirname(dirname(file))].filter(hasData).slice(0, 1);
 }
 
-/** Runs the records in `directory`, prints those that fail and, if requested, skips them for good. Returns true if none fails now. */
+/**
+ * Runs the records in `directory`, prints those that fail and, if requested, skips them for good. Returns true if none
+ * fails now.
+ */
 function checkRecords(directory: string, options: Options): boolean {
   process.stdout.write(`${directory}\n`);
   try {
@@ -212,7 +226,10 @@ function isNodeDirectory(path: string): boolean {
   return systemFiles.exists(join(path, IDENTITY_FILE));
 }
 
-/** Returns the files to check: the manifests in a directory of append-only files, and in a server's `dir` also its RDB files. */
+/**
+ * Returns the files to check: the manifests in a directory of append-only files, and in a server's `dir` also its RDB
+ * files.
+ */
 function filesOf(path: string): string[] {
   if (realDirectory(path) === null || isNodeDirectory(path)) return [path];
   if (isNodeDirectory(raftDirectory(path))) return [raftDirectory(path), ...pathsIn(path, '.rdb')];

@@ -27,8 +27,8 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const DEFAULT_DATABASES = 16;
 
 /**
- * Runs the records of the data set in `directory` as a start does. `databases` is the server's setting, or null if the operator has not given
- * it. Throws ReplayRefusedError, and the errors of a start.
+ * Runs the records of the data set in `directory` as a start does. `databases` is the server's setting, or null if the
+ * operator has not given it. Throws ReplayRefusedError, and the errors of a start.
  */
 export function replayDataSet(directory: string, databases: number | null): Replayed {
   const location = locationOfDirectory(directory);
@@ -48,7 +48,10 @@ export function replayDataSet(directory: string, databases: number | null): Repl
   });
 }
 
-/** Returns the bytes that the data set in `directory` has only in its commit log. With `applies`, does what a start does with the log. */
+/**
+ * Returns the bytes that the data set in `directory` has only in its commit log. With `applies`, does what a start does
+ * with the log.
+ */
 export function checkCommitLog(directory: string, applies: boolean): number {
   const [location, dataSet] = [locationOfDirectory(directory), readTopManifest(directory)];
   return applies ? applyCommitLog(location, dataSet) : readCommitLog(location, dataSet).missingBytes;
@@ -92,7 +95,10 @@ function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Tr
   while (!steps.next().done);
 }
 
-/** Writes `data` as a new data set. A crash leaves the old data set or the new one. The new one has another id, so replicas get a full sync. */
+/**
+ * Writes `data` as a new data set. A crash leaves the old data set or the new one. The new one has another id, so
+ * replicas get a full sync.
+ */
 function replaceFiles(location: DataSetLocation, dataSet: DataSet, data: OfflineData): string {
   // A new data set would count such files as taken over, and no start would ask about them again.
   refuseForeignFiles(location.directory);

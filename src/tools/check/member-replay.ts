@@ -1,6 +1,6 @@
 /**
- * Runs `skein check --replay` for the files of a Raft member. Its fix is a rescue (group-rescue.ts) with new snapshots, in an order that
- * allows a second run after a crash:
+ * Runs `skein check --replay` for the files of a Raft member. Its fix is a rescue (group-rescue.ts) with new snapshots,
+ * in an order that allows a second run after a crash:
  *
  *   1 copy the files   2 take a new group id, so that no old member sees other data   3 replace the logs that have bad records by snapshots
  *
@@ -35,7 +35,10 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 const PLAN =
   'It makes this member a new group of one without them, and keeps the old files. Writes that had not reached this member are lost too.';
 
-/** Runs all log entries in the member's directory, also those that may not be committed. Throws ReplayRefusedError, and the errors of a start. */
+/**
+ * Runs all log entries in the member's directory, also those that may not be committed. Throws ReplayRefusedError, and
+ * the errors of a start.
+ */
 export function replayMember(directory: string): Replayed {
   const member = new MemberFiles(directory);
   const { shards, databases } = member.identity.group;
@@ -89,7 +92,10 @@ class MemberFiles {
     return trial.skipped.length === skippedBefore;
   }
 
-  /** Makes this member a new group. The files of the regions in `failing` are replaced by `data`. Returns sentences for the operator. */
+  /**
+   * Makes this member a new group. The files of the regions in `failing` are replaced by `data`. Returns sentences for
+   * the operator.
+   */
   foundGroup(failing: readonly number[], data: OfflineData): string {
     const { directory, identity } = this;
     // The copy comes first, because opening a store cuts the end of its log.

@@ -1,4 +1,7 @@
-/** The shards of a server in the memory of one thread, without clients and journals. `skein check --replay` runs records on them. */
+/**
+ * The shards of a server in the memory of one thread, without clients and journals. `skein check --replay` runs records
+ * on them.
+ */
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { CommandContext } from '../../engine/api/command-context.ts';
@@ -91,7 +94,10 @@ export class OfflineData implements StoredState {
     });
   }
 
-  /** Loads the keys of `shards` from an RDB file, expired ones too. Throws DamageError, FileTooLargeError and system errors. */
+  /**
+   * Loads the keys of `shards` from an RDB file, expired ones too. Throws DamageError, FileTooLargeError and system
+   * errors.
+   */
   loadRdb(path: string, { first, end }: ShardRange): void {
     const { spaces, shardOfSlot, latches } = this.access;
     const steps = rdbLoadSteps(path, {
@@ -110,8 +116,8 @@ export class OfflineData implements StoredState {
   }
 
   /**
-   * Writes `shards` into a synced RDB file, and with shard 0 the function libraries. Returns the number of keys, and of those that lack data
-   * because of the dialect. Throws system errors, and then leaves no file.
+   * Writes `shards` into a synced RDB file, and with shard 0 the function libraries. Returns the number of keys, and of
+   * those that lack data because of the dialect. Throws system errors, and then leaves no file.
    */
   saveRdb(path: string, { first, end }: ShardRange, dialect = OWN_DIALECT): { keys: number; lossyKeys: number } {
     const { spaces, latches, snapshots } = this.access;

@@ -1,9 +1,10 @@
 /**
- * The one list of what a server keeps beside its keys. `skein migrate`, `skein export` and `skein check --replay` go by it: each item moves and is
- * compared, or it is an obstacle. test/unit/tools/check/other-state.test.ts fails for a command that may change state and has no place here.
+ * The one list of what a server keeps beside its keys. `skein migrate`, `skein export` and `skein check --replay` go by
+ * it: each item moves and is compared, or it is an obstacle. test/unit/tools/check/other-state.test.ts fails for a
+ * command that may change state and has no place here.
  *
- * Settings and cached scripts are not listed: the former belong to one server, and clients send the latter again. `skein migrate` has notes on both.
- * All texts are byte strings.
+ * Settings and cached scripts are not listed: the former belong to one server, and clients send the latter again.
+ * `skein migrate` has notes on both. All texts are byte strings.
  */
 import type { ScriptStore } from '../../engine/scripting/script-store.ts';
 import type { UserLines } from '../../features/raft/core/raft-types.ts';
@@ -45,7 +46,10 @@ export interface StateKind {
   readonly changedBy: readonly string[];
   /** Returns null if the server does not show its items. */
   read(server: AskedServer): Promise<Items | null>;
-  /** Returns the command that deletes an item. A kind without it is no part of the data: it is compared, but never copied or deleted. */
+  /**
+   * Returns the command that deletes an item. A kind without it is no part of the data: it is compared, but never
+   * copied or deleted.
+   */
   readonly removal?: (name: string) => Words;
   /** Returns the names of the items in the files of a stopped server. */
   stored(state: StoredState): string[];
@@ -111,7 +115,10 @@ const INDEXES: StateKind = {
 /** Only some servers write these rules. */
 const IMPLIED_RULES = ['sanitize-payload', 'alldbs', 'resetchannels'];
 
-/** Returns a user's rules in a form that all servers share. Only the order of the rules for commands has a meaning, within each selector. */
+/**
+ * Returns a user's rules in a form that all servers share. Only the order of the rules for commands has a meaning,
+ * within each selector.
+ */
 function rulesOf(words: Words): string[] {
   const selectors: string[][] = [[]];
   for (const word of words) {
@@ -130,7 +137,10 @@ const OPEN_RULES = rulesOf(['on', 'nopass', '~*', '&*', '+@all']).join('\n');
 const isOpenDefault = (name: string, rules: Words): boolean =>
   name === 'default' && rulesOf(rules).join('\n') === OPEN_RULES;
 
-/** Users are not copied, because that could lock the operator out of the target, and a restart there would bring back its own. */
+/**
+ * Users are not copied, because that could lock the operator out of the target, and a restart there would bring back
+ * its own.
+ */
 const USERS: StateKind = {
   name: 'users',
   title: ['user', 'users'],

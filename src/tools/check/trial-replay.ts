@@ -21,7 +21,10 @@ export interface Replayed {
   readonly skipped: readonly SkippedRecord[];
   /** What `fix` does, as sentences for the operator. */
   readonly plan: string;
-  /** Replaces the files by the data of this replay. Returns sentences for the operator. Throws ReplayRefusedError and system errors. */
+  /**
+   * Replaces the files by the data of this replay. Returns sentences for the operator. Throws ReplayRefusedError and
+   * system errors.
+   */
   fix(): string;
 }
 
@@ -44,14 +47,20 @@ export class Trial {
     this.spoilers = spoilers;
   }
 
-  /** Notes a skipped record. Throws ReplayRefusedError if the record is sound, and only this machine is too small for it. */
+  /**
+   * Notes a skipped record. Throws ReplayRefusedError if the record is sound, and only this machine is too small for
+   * it.
+   */
   skip(path: string, offset: number, message: string): void {
     if (/ in database \d+: OOM /.test(message))
       throw new ReplayRefusedError(`the data needs more memory than this machine has (${path}, byte ${offset})`);
     this.skipped.push({ path, offset, message });
   }
 
-  /** Returns true, and notes it as skipped, if the record or log entry at `offset` has spoilt the data of an earlier attempt. */
+  /**
+   * Returns true, and notes it as skipped, if the record or log entry at `offset` has spoilt the data of an earlier
+   * attempt.
+   */
   skipsSpoiler(path: string, offset: number): boolean {
     const message = this.spoilers.size === 0 ? undefined : this.spoilers.get(`${path}:${offset}`);
     if (message !== undefined) this.skip(path, offset, message);

@@ -1,4 +1,7 @@
-/** What the client program knows of its connection: database, transaction, subscriptions. Runs commands and shows their replies as redis-cli does. */
+/**
+ * What the client program knows of its connection: database, transaction, subscriptions. Runs commands and shows their
+ * replies as redis-cli does.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { addressText } from '../../env/addresses.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
@@ -61,7 +64,10 @@ export class ClientSession {
     return `${endpoint}${db}${this.inMulti ? '(TX)' : ''}${this.isSubscribed ? '(subscribed mode)' : ''}> `;
   }
 
-  /** Replaces the connection. Returns false if connecting fails, or the server refused the password, database or protocol. */
+  /**
+   * Replaces the connection. Returns false if connecting fails, or the server refused the password, database or
+   * protocol.
+   */
   async connect(isQuiet = false): Promise<boolean> {
     this.disconnect();
     this.aborted = false;
@@ -187,7 +193,10 @@ export class ClientSession {
     } while (reply.kind !== 'error');
   }
 
-  /** Shows the answer to a command that was sent, from the node that has its slot. Returns false if that node cannot be used. */
+  /**
+   * Shows the answer to a command that was sent, from the node that has its slot. Returns false if that node cannot be
+   * used.
+   */
   private async followRedirects(name: string, words: readonly string[]): Promise<boolean> {
     // Another node would run the command at once, outside of the transaction.
     const maxRedirects = this.options.followsRedirects && !this.inMulti ? MAX_REDIRECTS : 0;
@@ -205,8 +214,8 @@ export class ClientSession {
   }
 
   /**
-   * Shows replies until the one that answers the command: messages for a subscriber may come before it. Returns null, or with `mayRedirect`
-   * the parts of a redirect, which is not shown.
+   * Shows replies until the one that answers the command: messages for a subscriber may come before it. Returns null,
+   * or with `mayRedirect` the parts of a redirect, which is not shown.
    */
   private async follow(name: string, words: readonly string[], mayRedirect: boolean): Promise<string[] | null> {
     const isPlain = PLAIN.test(name) || PLAIN.test(`${name} ${(words[1] ?? '').toLowerCase()}`);

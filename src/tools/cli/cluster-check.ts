@@ -1,4 +1,7 @@
-/** `--cluster check`: asks each node, and reports disagreement, open slots and slots without an owner in the words of redis-cli. */
+/**
+ * `--cluster check`: asks each node, and reports disagreement, open slots and slots without an owner in the words of
+ * redis-cli.
+ */
 import type { CliOptions } from './cli-options.ts';
 import type { Console } from './client-session.ts';
 import { addressText, describeNode, type NodeLine, NodeLink, SLOTS, slotCount, slotOwners } from './cluster-nodes.ts';
@@ -10,7 +13,10 @@ export interface AskedNode {
   readonly view: readonly NodeLine[];
 }
 
-/** Asks `first`, and all nodes that it knows. Those that cannot be reached are reported and left out, so their slots have no owner. */
+/**
+ * Asks `first`, and all nodes that it knows. Those that cannot be reached are reported and left out, so their slots
+ * have no owner.
+ */
 export async function askAllNodes(first: NodeLink, options: CliOptions, console: Console): Promise<AskedNode[]> {
   const known = await first.view();
   const nodes: AskedNode[] = [{ link: first, own: known[0], view: known }];

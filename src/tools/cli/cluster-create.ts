@@ -1,4 +1,6 @@
-/** `--cluster create`: makes a cluster of empty nodes. Nothing changes before all are checked and the user has agreed. */
+/**
+ * `--cluster create`: makes a cluster of empty nodes. Nothing changes before all are checked and the user has agreed.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CliOptions } from './cli-options.ts';
 import { CommandFailed, type Console } from './client-session.ts';

@@ -11,7 +11,10 @@ interface OnHost {
   readonly host: string;
 }
 
-/** Spreads `masterCount` masters over the hosts, and gives them the other nodes as replicas, from other hosts where it can. */
+/**
+ * Spreads `masterCount` masters over the hosts, and gives them the other nodes as replicas, from other hosts where it
+ * can.
+ */
 export function planCluster<Node extends OnHost>(nodes: readonly Node[], masterCount: number): PlannedMaster<Node>[] {
   const hosts = [...Map.groupBy(nodes, ({ host }) => host).values()];
   const inTurn = nodes.flatMap((_, round) => hosts.flatMap((ofHost) => ofHost.slice(round, round + 1)));

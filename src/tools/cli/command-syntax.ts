@@ -95,7 +95,10 @@ function beginsWith(argument: Argument, word: string): boolean {
   return type === 'oneof' || type === 'block' ? parts.some((part) => beginsWith(part, word)) : true;
 }
 
-/** Returns the number of words in a list such as `PREFIX 2 a b`, whose second word is `count`. Returns null for other arguments. */
+/**
+ * Returns the number of words in a list such as `PREFIX 2 a b`, whose second word is `count`. Returns null for other
+ * arguments.
+ */
 function countedWords({ type, token, parts }: Argument, count = ''): number | null {
   const isCounted = type === 'block' && token !== '' && parts[0].name === 'nargs';
   return isCounted && /^\d+$/.test(count) ? 2 + Number(count) : null;

@@ -1,4 +1,7 @@
-/** Lines that were typed before: the file of redis-cli, so both programs share it. Commands with secrets are not written. */
+/**
+ * Lines that were typed before: the file of redis-cli, so both programs share it. Commands with secrets are not
+ * written.
+ */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** `--latency` measures round trips of PING, in milliseconds. It runs until Ctrl-C on a terminal, and otherwise for one interval. */
+/**
+ * `--latency` measures round trips of PING, in milliseconds. It runs until Ctrl-C on a terminal, and otherwise for one
+ * interval.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ClientSession } from './client-session.ts';
 

@@ -1,4 +1,7 @@
-/** Where the commands of a session come from: the lines of standard input, or the terminal (line-editor.ts). Lines are byte strings. */
+/**
+ * Where the commands of a session come from: the lines of standard input, or the terminal (line-editor.ts). Lines are
+ * byte strings.
+ */
 
 export interface LineSource {
   /** Returns the next line, or null if the input has ended. */

@@ -3,7 +3,10 @@ import { UsageError } from '../cli/option-values.ts';
 import { LinkError, ServerLink } from '../cli/server-link.ts';
 import { HEALTH_USAGE, type HealthOptions, parseHealthOptions } from './health-options.ts';
 
-/** Runs `skein health`, and returns the exit status. Every failure is 1, because Docker reserves 2. The caller must end the process. */
+/**
+ * Runs `skein health`, and returns the exit status. Every failure is 1, because Docker reserves 2. The caller must end
+ * the process.
+ */
 export async function runHealth(args: string[]): Promise<number> {
   let options: HealthOptions | null;
   try {

@@ -69,8 +69,8 @@ export class KeyValues {
   }
 
   /**
-   * Returns the keys of a part of `split` that differ. With `isStrict` it also returns those that only might: keys that are about to expire, and
-   * streams, whose delivery counts and producers are not compared.
+   * Returns the keys of a part of `split` that differ. With `isStrict` it also returns those that only might: keys that
+   * are about to expire, and streams, whose delivery counts and producers are not compared.
    */
   async differing(batch: KeyBatch, isStrict = false): Promise<string[]> {
     const [originals, copies] = await Promise.all([this.atSource(batch), read(this.target, batch)]);

@@ -1,4 +1,6 @@
-/** The keys and other items that cannot move, or not completely. The operator must allow each kind, and gets their list. */
+/**
+ * The keys and other items that cannot move, or not completely. The operator must allow each kind, and gets their list.
+ */
 import { quoteWord } from '../../config/settings-words.ts';
 import { countedItems, type StateKind } from '../check/other-state.ts';
 import { showLines } from '../tune/tune-screen.ts';

@@ -1,6 +1,6 @@
 /**
- * Looks into DUMP payloads, with the reader and writer of the server. Two servers write different bytes for one value, because encodings,
- * compression and the order of elements differ.
+ * Looks into DUMP payloads, with the reader and writer of the server. Two servers write different bytes for one value,
+ * because encodings, compression and the order of elements differ.
  */
 import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
 import { NO_EXPIRY, TYPE_HASH, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
@@ -67,8 +67,8 @@ export class PayloadInspector {
   }
 
   /**
-   * Returns a text that is the same for equal values, or null for a hash whose fields have all expired by the unix ms `nowMs`. With `isPlain` it
-   * leaves out what some dialects lack.
+   * Returns a text that is the same for equal values, or null for a hash whose fields have all expired by the unix ms
+   * `nowMs`. With `isPlain` it leaves out what some dialects lack.
    */
   fingerprint(payload: string, nowMs: number, isPlain: boolean): string | null {
     return this.withValue(payload, (h) => {
@@ -85,7 +85,10 @@ export class PayloadInspector {
     });
   }
 
-  /** Adds the fields that live at `nowMs` with their expiry times, or with null all fields without them. Returns their number. */
+  /**
+   * Adds the fields that live at `nowMs` with their expiry times, or with null all fields without them. Returns their
+   * number.
+   */
   private addFields(digest: Buffer, h: number, nowMs: number | null): number {
     const { hashes } = this.ks.values;
     let count = 0;
@@ -102,7 +105,10 @@ export class PayloadInspector {
     return count;
   }
 
-  /** Adds the last id, the groups and their pending entries. Redis does not replicate all delivery counts and idle consumers, so they are left out. */
+  /**
+   * Adds the last id, the groups and their pending entries. Redis does not replicate all delivery counts and idle
+   * consumers, so they are left out.
+   */
   private addGroups(digest: Buffer, root: number, withOwners: boolean): void {
     const { streams } = this.ks.values;
     const { groups } = streams;

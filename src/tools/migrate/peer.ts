@@ -41,7 +41,10 @@ export class Peer {
     this.secrets = secrets.filter((secret) => secret !== '');
   }
 
-  /** Connects and logs in. In a Raft group it goes on to the leader. `secrets` are removed from errors. Throws MigrateError, like all methods. */
+  /**
+   * Connects and logs in. In a Raft group it goes on to the leader. `secrets` are removed from errors. Throws
+   * MigrateError, like all methods.
+   */
   static async open(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
     const first = await Peer.connect(role, endpoint, secrets);
     const { facts } = first;
@@ -85,7 +88,10 @@ export class Peer {
     return this.facts.get('raft_enabled') === '1';
   }
 
-  /** Sends the commands in one write, and returns their replies, also errors. They are repeated while the server loads its data. */
+  /**
+   * Sends the commands in one write, and returns their replies, also errors. They are repeated while the server loads
+   * its data.
+   */
   async tryAll(commands: readonly Words[]): Promise<Reply[]> {
     for (;;) {
       const replies = await inTime(this.exchange(commands)).catch((error: Error) => {
@@ -158,7 +164,9 @@ export class Peer {
     return [...(await this.keyCounts()).values()].reduce((sum, keys) => sum + keys, 0);
   }
 
-  /** Yields all keys that exist from its beginning to its end, some perhaps twice. It shows its progress under `title`. */
+  /**
+   * Yields all keys that exist from its beginning to its end, some perhaps twice. It shows its progress under `title`.
+   */
   async *scan(title: string): AsyncGenerator<KeyBatch> {
     const total = await this.keyCount();
     let done = 0;

@@ -1,6 +1,7 @@
 /**
- * Moves the data by making the target a replica of the source. The servers do the work, so it goes on if this program ends, and the next run
- * takes it up. All keys are compared while clients write. Only those that differed then are compared again during the pause.
+ * Moves the data by making the target a replica of the source. The servers do the work, so it goes on if this program
+ * ends, and the next run takes it up. All keys are compared while clients write. Only those that differed then are
+ * compared again during the pause.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
@@ -76,20 +77,26 @@ export class ReplicaTransfer implements Transfer {
     for (const { name, value } of targetSettings) await target.ask('CONFIG', 'SET', name, value);
     const syncsBefore = await this.fullSyncs();
     const follow = ['REPLICAOF', host, String(port)];
-    // A promotion gives the target a new history. With that of an earlier move it could continue, and keep the keys that were left out then.
+    // A promotion gives the target a new history. With that of an earlier move it could continue, and keep the keys
+    // that were left out then.
     await target.askAll(resumes ? [] : [follow, ['REPLICAOF', 'NO', 'ONE'], follow]);
-    // The target may be the source of an earlier move, which has left it paused. As a replica it refuses the writes that have waited.
+    // The target may be the source of an earlier move, which has left it paused. As a replica it refuses the writes
+    // that have waited.
     await target.tryAsk('CLIENT', 'UNPAUSE');
     try {
       await this.awaitLink(syncsBefore);
     } catch (error) {
-      // Otherwise the target would go on asking the source for snapshots. If that fails too, the first error is the one that explains.
+      // Otherwise the target would go on asking the source for snapshots. If that fails too, the first error is the one
+      // that explains.
       await this.release().catch((second: Error) => say(`The target may still be a replica. ${second.message}`));
       throw error;
     }
   }
 
-  /** A stream has one dialect for all replicas. If it is poorer than the target's, the comparison finds what is missing, and this says why. */
+  /**
+   * A stream has one dialect for all replicas. If it is poorer than the target's, the comparison finds what is missing,
+   * and this says why.
+   */
   private async recordDialect(): Promise<void> {
     const { source, target } = this.values;
     const dialect = (await source.info('replication')).get('repl_dialect');

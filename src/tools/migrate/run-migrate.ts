@@ -1,4 +1,7 @@
-/** `skein migrate`: looks, copies, compares, and hands over. README.md has the order of the steps, and why a kill at any of them loses nothing. */
+/**
+ * `skein migrate`: looks, copies, compares, and hands over. README.md has the order of the steps, and why a kill at any
+ * of them loses nothing.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { UsageError } from '../cli/option-values.ts';
 import { showLines, showProgress, showSentences } from '../tune/tune-screen.ts';

@@ -1,6 +1,6 @@
 /**
- * Moves the data by SCAN, DUMP and RESTORE, which cloud providers and Raft groups allow. Nothing tells it what changes meanwhile. So it copies
- * all keys once, and during the pause compares them all and copies again those that differ.
+ * Moves the data by SCAN, DUMP and RESTORE, which cloud providers and Raft groups allow. Nothing tells it what changes
+ * meanwhile. So it copies all keys once, and during the pause compares them all and copies again those that differ.
  */
 import { quoteWord } from '../../config/settings-words.ts';
 import type { KeyValues } from './key-values.ts';

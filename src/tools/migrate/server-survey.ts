@@ -100,7 +100,10 @@ export async function unfitTarget(
   return obstacles;
 }
 
-/** Finds the keys that cannot move completely, and notes them as omissions. Returns an obstacle if the target lacks one of Skein's types. */
+/**
+ * Finds the keys that cannot move completely, and notes them as omissions. Returns an obstacle if the target lacks one
+ * of Skein's types.
+ */
 export async function surveyKeys(values: KeyValues): Promise<string[]> {
   const { source, target, omissions } = values;
   const readable = DATA_TYPES.flatMap((type) => (type !== undefined && isFormShared(source, type) ? type.name : []));
@@ -127,7 +130,10 @@ function isFormShared(peer: Peer, { name, moduleId }: DataType): boolean {
   return peer.isSkein || moduleId === undefined || moduleName(moduleId) === name;
 }
 
-/** Returns the names of the types of features that a server cannot read. Modules have several names, so it asks for a command. */
+/**
+ * Returns the names of the types of features that a server cannot read. Modules have several names, so it asks for a
+ * command.
+ */
 async function typesLackingAt(target: Peer): Promise<Set<string>> {
   const lacking = new Set<string>();
   for (const { types = [], commands = [] } of FEATURES.features) {

@@ -25,7 +25,9 @@ function unmatched(items: Items['commands'], other: Items['commands'] | undefine
   return [...items.keys()].filter((name) => !isDeepStrictEqual(items.get(name), other?.get(name)));
 }
 
-/** Reads all kinds at both servers. Returns those that move, and notes as omissions what the target lacks of the others. */
+/**
+ * Reads all kinds at both servers. Returns those that move, and notes as omissions what the target lacks of the others.
+ */
 export async function surveyState({ source, target, omissions }: Ends): Promise<MovingKind[]> {
   const moving: MovingKind[] = [];
   await Promise.all([source.select(0), target.select(0)]);

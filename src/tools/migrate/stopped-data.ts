@@ -29,7 +29,10 @@ export interface StoppedData {
   readonly kind: 'raft' | 'journals' | 'snapshot';
 }
 
-/** Returns true if a server with these settings keeps data at the absolute path `file`, also by way of a link to a directory. */
+/**
+ * Returns true if a server with these settings keeps data at the absolute path `file`, also by way of a link to a
+ * directory.
+ */
 export function isDataPath(file: string, { dir, appenddirname, dbfilename }: DataSettings): boolean {
   const real = (path: string): string =>
     realDirectory(path) ?? join(realDirectory(dirname(path)) ?? dirname(path), basename(path));
@@ -58,7 +61,8 @@ function keepServersOut(claims: Claims, directory: string): void {
     const errorText = claims.takePath(directory, directory, inUse);
     if (errorText !== null) throw new ReplayRefusedError(errorText);
   } catch (error) {
-    // The data is only read, so it may be on a disk that takes no files. A server that runs there is found before the lock is written.
+    // The data is only read, so it may be on a disk that takes no files. A server that runs there is found before the
+    // lock is written.
     if (!isSystemError(error) || !['EROFS', 'EACCES', 'ENOSPC'].includes(error.code ?? '')) throw error;
   }
 }

@@ -21,7 +21,9 @@ export function differenceText(batches: readonly KeyBatch[]): string {
   return `${counted(names.length, 'keys')} (${examples(names)})`;
 }
 
-/** Returns a function that throws if the target has evicted keys since this call. They may have been compared already. */
+/**
+ * Returns a function that throws if the target has evicted keys since this call. They may have been compared already.
+ */
 export async function watchEvictions(target: Peer): Promise<() => Promise<void>> {
   const evictions = async () => (await target.info('stats')).get('evicted_keys');
   const before = await evictions();

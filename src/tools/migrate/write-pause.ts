@@ -1,6 +1,6 @@
 /**
- * Keeps the source from taking writes during the hand-over, and proves that it took none. The pause is short and is renewed, so the source
- * serves again by itself if this program dies.
+ * Keeps the source from taking writes during the hand-over, and proves that it took none. The pause is short and is
+ * renewed, so the source serves again by itself if this program dies.
  */
 import { MigrateError, type Peer } from './peer.ts';
 
@@ -27,7 +27,10 @@ export class WritePause {
   private timer: NodeJS.Timeout | undefined;
   private renewal: Promise<unknown> = Promise.resolve();
   private before: Activity = { certain: '', blocking: '' };
-  /** The unix ms until which the source is surely paused. The monotonic clock would miss the time in which this machine sleeps. */
+  /**
+   * The unix ms until which the source is surely paused. The monotonic clock would miss the time in which this machine
+   * sleeps.
+   */
   private leaseEndMs = Number.POSITIVE_INFINITY;
   private hasLapsed = false;
 
@@ -102,7 +105,10 @@ export class WritePause {
   }
 }
 
-/** Returns true if the server had a longer pause than a lease when it was connected, as after a hand-over. Not all servers tell. */
+/**
+ * Returns true if the server had a longer pause than a lease when it was connected, as after a hand-over. Not all
+ * servers tell.
+ */
 export function seemsHandedOver({ facts }: Peer): boolean {
   return Number(facts.get('paused_timeout_milliseconds')) > LEASE_MS;
 }

@@ -1,6 +1,6 @@
 /**
- * The commands that the load generator can send. In their forms `<key>` is a random key of the command's kind, `<value>` a value, and
- * `<n>` a random digit: one of the ten elements of a collection.
+ * The commands that the load generator can send. In their forms `<key>` is a random key of the command's kind,
+ * `<value>` a value, and `<n>` a random digit: one of the ten elements of a collection.
  */
 
 export const ELEMENTS = 10;

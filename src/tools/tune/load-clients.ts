@@ -1,4 +1,6 @@
-/** The clients of one thread of the load generator. Each sends a pipeline, waits for its replies, and sends the next. */
+/**
+ * The clients of one thread of the load generator. Each sends a pipeline, waits for its replies, and sends the next.
+ */
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import net from 'node:net';

@@ -23,7 +23,9 @@ export type Run = {
 /** Without a pipeline a request costs the client about as much as the server. */
 export const USUAL_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
 
-/** The first half of a run, at most this long, does not count: the server moves the new connections to their workers. */
+/**
+ * The first half of a run, at most this long, does not count: the server moves the new connections to their workers.
+ */
 export const SETTLING_MS = 600;
 
 async function cpuSeconds(link: ServerLink): Promise<number> {
@@ -31,7 +33,10 @@ async function cpuSeconds(link: ServerLink): Promise<number> {
   return Number(info.get('used_cpu_sys')) + Number(info.get('used_cpu_user'));
 }
 
-/** Sends each thread an order. It waits for all of them before it throws: a late answer would pass for that of the next order. */
+/**
+ * Sends each thread an order. It waits for all of them before it throws: a late answer would pass for that of the next
+ * order.
+ */
 async function order(threads: readonly Worker[], orderOf: (thread: number) => LoadRequest): Promise<ThreadResult[]> {
   const answers = await Promise.all(
     threads.map(async (thread, i) => {

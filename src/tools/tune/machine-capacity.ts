@@ -10,7 +10,10 @@ const RESERVE_BYTES = 128 << 20;
 const DATA_BYTES_PER_SECOND = 1 << 20;
 const ALWAYS_IN_TIME_BYTES = 64 << 20;
 
-/** Returns the maximum number of keys that fit the machine and the time. Throws UsageError if the requests alone are too large. */
+/**
+ * Returns the maximum number of keys that fit the machine and the time. Throws UsageError if the requests alone are too
+ * large.
+ */
 export function keysThatFit(workload: Workload, facts: MachineFacts, servers: number, seconds: number): number {
   const { mix, clients, pipeline, valueBytes } = workload;
   const values = Object.keys(mix)

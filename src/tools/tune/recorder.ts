@@ -1,4 +1,7 @@
-/** Derives a workload from the statistics of a running Skein or Redis. It sends AUTH, INFO, CLIENT LIST and CONFIG GET, nothing else. */
+/**
+ * Derives a workload from the statistics of a running Skein or Redis. It sends AUTH, INFO, CLIENT LIST and CONFIG GET,
+ * nothing else.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { type Address, ServerLink } from '../cli/server-link.ts';
@@ -54,7 +57,10 @@ function clientBytes(info: InfoFields, grown: Growth): number {
   return grown('total_net_input_bytes') + grown('total_net_output_bytes') - toReplicas;
 }
 
-/** Counts the connections that sent a command within `seconds`, without replicas, monitors, subscribers and the recorder. */
+/**
+ * Counts the connections that sent a command within `seconds`, without replicas, monitors, subscribers and the
+ * recorder.
+ */
 export function activeClients(list: string, seconds: number): number {
   const clients = [...list.matchAll(/ idle=(\d+) flags=(\w+)/g)];
   return clients.filter(([, idle, flags]) => Number(idle) <= seconds && !/[SOP]/.test(flags)).length - 1;

@@ -13,7 +13,9 @@ export function kindsOf({ mix }: Workload): KeyKind[] {
   return [...new Set(Object.keys(mix).flatMap((name) => IMITATIONS.get(name)!.kind ?? []))];
 }
 
-/** The keys of each kind form groups, which are hash tags unless the workload uses all slots. A client uses one group. */
+/**
+ * The keys of each kind form groups, which are hash tags unless the workload uses all slots. A client uses one group.
+ */
 export function keyGroups(workload: Workload): { groups: number; keysInGroup: number } {
   const groups = workload.slots === 'client' ? workload.clients : 1;
   return { groups, keysInGroup: Math.ceil(workload.keys / Math.max(1, kindsOf(workload).length) / groups) };

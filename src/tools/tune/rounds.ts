@@ -13,7 +13,10 @@ export function mediansOf<F extends Readonly<Record<string, number>>>(rounds: re
   return Object.fromEntries(names.map((name) => [name, median(rounds.map((stats) => stats[name]))])) as F;
 }
 
-/** Measures each contender once per round. Each round starts with another one. Returns the results by contender and round. */
+/**
+ * Measures each contender once per round. Each round starts with another one. Returns the results by contender and
+ * round.
+ */
 export async function inTurns<C, R>(
   all: readonly C[],
   rounds: number,

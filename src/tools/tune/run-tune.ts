@@ -84,7 +84,10 @@ async function save(options: TuneOptions, path: string): Promise<void> {
   showLines('Saved. To measure it:', [`skein tune --workload ${path}`]);
 }
 
-/** Removes the servers and their directory when `use` ends or fails, at a signal, and when the machine runs out of memory or disk space. */
+/**
+ * Removes the servers and their directory when `use` ends or fails, at a signal, and when the machine runs out of
+ * memory or disk space.
+ */
 export async function withServers(
   main: string,
   dir: string,

@@ -1,4 +1,7 @@
-/** Searches step by step: each step varies the best settings so far. All combinations would leave too little time for each. */
+/**
+ * Searches step by step: each step varies the best settings so far. All combinations would leave too little time for
+ * each.
+ */
 import type { Trial } from './comparison.ts';
 import {
   baselineOf,

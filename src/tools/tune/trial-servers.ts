@@ -79,7 +79,8 @@ export class TrialServers {
     if (this.isClosed) throw new Error('interrupted');
     const cwd = mkdtempSync(join(this.directory, 'server-'));
     const [program, ...args] = this.command;
-    // The server is detached, so Ctrl-C reaches only the tuner, which then does not take the end of a server for a failure.
+    // The server is detached, so Ctrl-C reaches only the tuner, which then does not take the end of a server for a
+    // failure.
     const child = spawn(program, [...args, '-'], { cwd, detached: true });
     this.running.add({ child, cwd, ended: new Promise((done) => child.once('close', done)) });
     // A server that ends early reports why in its log.

@@ -107,7 +107,10 @@ export function doubtsOf({ trials, skipped, winner, baseline }: Findings, goal: 
   return doubts.filter(([applies]) => applies).map(([, text]) => text);
 }
 
-/** Returns lines that are safe to paste into any configuration file: none changes durability, or makes the server refuse its data set. */
+/**
+ * Returns lines that are safe to paste into any configuration file: none changes durability, or makes the server refuse
+ * its data set.
+ */
 export function configLines({ winner }: Findings): string[] {
   return [
     `# skein tune, measured with ${durabilityLines(winner.fsync).join(', ')}`,

@@ -1,4 +1,6 @@
-/** Makes Bull's client call each of its scripts. Jobs are fetched one by one, so that each run sends the same commands. */
+/**
+ * Makes Bull's client call each of its scripts. Jobs are fetched one by one, so that each run sends the same commands.
+ */
 import Bull, { type Job, type Queue } from 'bull';
 
 /** These methods are missing from the package's own types. */

@@ -134,7 +134,8 @@ async function seldom(queue: Queue, hands: Hands): Promise<void> {
 async function family(connection: ConnectionOptions, queue: Queue, hands: Hands): Promise<void> {
   const flows = new FlowProducer({ connection });
   const child = (n: number) => ({ name: 'child', queueName: NAME, data: { n }, opts: { jobId: `child-${n}` } });
-  const children = [1, 2, 3].map(child); // Only one child is left at the end, because several would be removed in any order.
+  // Only one child is left at the end, because several would be removed in any order.
+  const children = [1, 2, 3].map(child);
   const { job: parent } = await flows.add({ name: 'parent', queueName: NAME, data: {}, children });
   const { job, token } = await hands.next();
   await job.moveToCompleted({ n: 1 }, token, false);

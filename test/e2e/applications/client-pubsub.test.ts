@@ -1,4 +1,6 @@
-/** Tests what ioredis and node-redis do on their own: resubscribing after a disconnect, RESP3 and client-side caching. */
+/**
+ * Tests what ioredis and node-redis do on their own: resubscribing after a disconnect, RESP3 and client-side caching.
+ */
 import { setImmediate as turn } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { createClient, type RespVersions } from 'redis';
@@ -29,7 +31,9 @@ async function nodeRedis(RESP: RespVersions, clientSideCache = false) {
   return client;
 }
 
-/** Publishes on every kind of channel until all subscribers have the message. Disconnected ones reconnect on their own. */
+/**
+ * Publishes on every kind of channel until all subscribers have the message. Disconnected ones reconnect on their own.
+ */
 async function tellUntilHeard(what: string, heard: readonly string[][], expected: readonly string[]): Promise<number> {
   const teller = ioredis();
   let told = 0;

@@ -1,6 +1,6 @@
 /**
- * Tests the Lua scripts of npm packages. Each client calls all its scripts once on Redis while the commands are recorded. The recording is
- * then replayed on Redis and on the server under test, and all replies and data must match.
+ * Tests the Lua scripts of npm packages. Each client calls all its scripts once on Redis while the commands are
+ * recorded. The recording is then replayed on Redis and on the server under test, and all replies and data must match.
  */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';

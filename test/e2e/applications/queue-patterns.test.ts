@@ -1,4 +1,7 @@
-/** Runs the command patterns of job queues from other languages on Skein and on Redis, and tests ioredis's own shortcuts. */
+/**
+ * Runs the command patterns of job queues from other languages on Skein and on Redis, and tests ioredis's own
+ * shortcuts.
+ */
 import { Redis, type RedisOptions } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';

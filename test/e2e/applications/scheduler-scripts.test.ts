@@ -1,6 +1,6 @@
 /**
- * Tests scripts like those of schedulers, locks and rate limiters in other languages, rewritten from what these projects publish. Replies
- * and data must match those of Redis.
+ * Tests scripts like those of schedulers, locks and rate limiters in other languages, rewritten from what these
+ * projects publish. Replies and data must match those of Redis.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';

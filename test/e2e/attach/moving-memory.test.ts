@@ -1,4 +1,7 @@
-/** An attached thread reads while the server moves and frees the memory under it, in every way that it has. Each value proves that it is whole. */
+/**
+ * An attached thread reads while the server moves and frees the memory under it, in every way that it has. Each value
+ * proves that it is whole.
+ */
 import { afterAll, afterEach, expect, onTestFinished, test } from 'vitest';
 import type { Db } from '../../../src/embedded/db/db-api.ts';
 import { startInThisThread } from '../../../src/embedded/embedded-server.ts';
@@ -63,7 +66,9 @@ test('growth, defragmentation, SWAPDB, expiry, eviction and FLUSHALL never show 
   const reading = new TestThread(server.share()).run(read, words, FILLERS, ELEMENTS);
   let version = 0;
 
-  /** Makes a change, and goes on writing until a counter of INFO shows its effect and the reader has made more passes. */
+  /**
+   * Makes a change, and goes on writing until a counter of INFO shows its effect and the reader has made more passes.
+   */
   async function beside(change: () => unknown, counter?: string): Promise<void> {
     const [passes, count] = [words[PASSES], counter === undefined ? 0 : info(counter)];
     await change();

@@ -1,4 +1,7 @@
-/** Random commands give the same results through an attached `Db` and through a socket. Each run is made twice on a server whose clock stands still. */
+/**
+ * Random commands give the same results through an attached `Db` and through a socket. Each run is made twice on a
+ * server whose clock stands still.
+ */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';

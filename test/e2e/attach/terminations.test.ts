@@ -103,11 +103,16 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
   expect(restarted.mget('total', 'total again')).toEqual([total, total]);
 });
 
-/** The word by which a thread in `stopInRead` and the test take turns, and its values. Word 1 is for the statements `inRead`. */
+/**
+ * The word by which a thread in `stopInRead` and the test take turns, and its values. Word 1 is for the statements
+ * `inRead`.
+ */
 const STAGE = 0;
 const [ATTACHED, MAY_READ, STOPPED] = [1, 2, 3];
 
-/** Runs the statements `inRead` while this thread's flag is raised: the handler of KEYS calls `Array.prototype.push`. */
+/**
+ * Runs the statements `inRead` while this thread's flag is raised: the handler of KEYS calls `Array.prototype.push`.
+ */
 function stopInRead(db: Db, words: Int32Array, inRead: string): void {
   const [attached, stopped] = [1, 3];
   const stop = new Function('words', inRead);
@@ -128,8 +133,8 @@ function stopInRead(db: Db, words: Int32Array, inRead: string): void {
 }
 
 /**
- * Lets a thread in `stopInRead` read, and returns when it has stopped. The event loop must not run from then until the test lets the
- * thread end: a timer of the server would wait for the flag, and keep the test from ever getting there.
+ * Lets a thread in `stopInRead` read, and returns when it has stopped. The event loop must not run from then until the
+ * test lets the thread end: a timer of the server would wait for the flag, and keep the test from ever getting there.
  */
 async function untilStoppedInRead(words: Int32Array): Promise<void> {
   await waitUntil('the thread has attached', () => words[STAGE] === ATTACHED);

@@ -1,4 +1,7 @@
-/** Attached threads for tests. Their program is bundled once, because a thread that loads the sources takes ten times as long to start. */
+/**
+ * Attached threads for tests. Their program is bundled once, because a thread that loads the sources takes ten times as
+ * long to start.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -49,7 +52,10 @@ export class TestThread {
     );
   }
 
-  /** Runs a function in the thread, one at a time. It is sent as text, so it can use nothing but its parameters and globals. */
+  /**
+   * Runs a function in the thread, one at a time. It is sent as text, so it can use nothing but its parameters and
+   * globals.
+   */
   run<A extends unknown[], R>(task: (db: Db, ...args: A) => R, ...args: A): Promise<Awaited<R>> {
     const answer = Promise.withResolvers<unknown>();
     // A test may await the result later, or never if it terminates the thread.

@@ -1,6 +1,7 @@
 /**
- * Every command of the table gets its hardest lines, on large values, in a server with a small heap and small limits (rule "one budget"). No line may
- * end the server, hold up other clients for long, or take much memory. BUDGET_COMMANDS selects commands by a pattern for their names.
+ * Every command of the table gets its hardest lines, on large values, in a server with a small heap and small limits
+ * (rule "one budget"). No line may end the server, hold up other clients for long, or take much memory. BUDGET_COMMANDS
+ * selects commands by a pattern for their names.
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Command } from '../../../src/engine/api/command.ts';
@@ -12,7 +13,10 @@ import { MAX_PIECE_MS, WatchedServer } from './watched-server.ts';
 /** The heap of 256 MB, the 100 MB of maxmemory, and the server itself. */
 const MAX_PEAK_BYTES = 600 * 2 ** 20;
 
-/** These take the product of their arguments and their data, in one piece, as in Redis and Valkey. They get short lists only. */
+/**
+ * These take the product of their arguments and their data, in one piece, as in Redis and Valkey. They get short lists
+ * only.
+ */
 const BLOCKS_BY_NATURE: Readonly<Record<string, string>> = {
   'keys scan hscan sscan zscan': 'A pattern can be tried at each byte of each name.',
   'sort sort_ro': 'They look up each pattern for each element.',

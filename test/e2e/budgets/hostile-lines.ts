@@ -1,6 +1,7 @@
 /**
- * Makes the hardest lines of a command from its description in the table, so that a new command meets them without an edit here. Each line has the
- * required arguments and one optional part. At most one argument has a hostile value, and all that can be repeated is.
+ * Makes the hardest lines of a command from its description in the table, so that a new command meets them without an
+ * edit here. Each line has the required arguments and one optional part. At most one argument has a hostile value, and
+ * all that can be repeated is.
  */
 import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
@@ -43,7 +44,10 @@ const FILTERS = fixed(
   `${'!('.repeat(9000)}1${')'.repeat(9000)}`,
 );
 
-/** The first pattern that matches `<command> <argument>` gives the hostile values. Other arguments get those of their type. */
+/**
+ * The first pattern that matches `<command> <argument>` gives the hostile values. Other arguments get those of their
+ * type.
+ */
 const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
   [/^json\.\S+ path$/, PATHS],
   [/^ft\.\S+ (identifier|field)$/, [...PATHS, ...fixed('$')]],

@@ -1,4 +1,6 @@
-/** The keys on which the commands of the table run: one of each type, large and awkward. Database 1 keeps the originals. */
+/**
+ * The keys on which the commands of the table run: one of each type, large and awkward. Database 1 keeps the originals.
+ */
 import type { Command } from '../../support/resp-client.ts';
 
 const ELEMENTS = 30_000;

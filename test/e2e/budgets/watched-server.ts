@@ -1,6 +1,7 @@
 /**
- * A server with a small heap and small limits, and what each line costs it. Work is the CPU time that the kernel counts for the process between two
- * replies to a bystander, so it does not depend on the load of the machine, nor on what a handler says of itself.
+ * A server with a small heap and small limits, and what each line costs it. Work is the CPU time that the kernel counts
+ * for the process between two replies to a bystander, so it does not depend on the load of the machine, nor on what a
+ * handler says of itself.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -75,7 +76,10 @@ export class WatchedServer {
     return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${this.process.pid}/status`, 'latin1'))![1]) * 1024;
   }
 
-  /** Runs a line, with the work that it leaves to the background, and undoes its changes. If the server ends, both figures are Infinity. */
+  /**
+   * Runs a line, with the work that it leaves to the background, and undoes its changes. If the server ends, both
+   * figures are Infinity.
+   */
   async run({ words, subject }: Line, writes: boolean): Promise<Cost> {
     const { bystander } = this;
     const isDefinition = writes && words[0].startsWith('FT.');

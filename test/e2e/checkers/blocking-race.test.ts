@@ -1,4 +1,7 @@
-/** Checks that each element reaches exactly one of many blocked clients across workers, and that a reload keeps the state. */
+/**
+ * Checks that each element reaches exactly one of many blocked clients across workers, and that a reload keeps the
+ * state.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -24,7 +27,8 @@ test.each([
   await client.call('RPUSH', 'rest', 'a', 'b');
   await client.call('BLMOVE', 'rest', 'elsewhere', 'LEFT', 'RIGHT', 0);
   const before = await client.call('DEBUG', 'DIGEST');
-  // A client that was served on one shard is removed from the wait lists of other shards only when their latches are free.
+  // A client that was served on one shard is removed from the wait lists of other shards only when their latches are
+  // free.
   const nobody = /blocked_clients:0\r\ntotal_blocking_keys:0/;
   await waitUntil('nobody waits for any key', async () => nobody.test(String(await client.call('INFO', 'clients'))));
   expect(await client.call('DEBUG', 'RELOAD')).toBe('OK');

@@ -1,6 +1,6 @@
 /**
- * Runs many producers and blocked consumers across all workers. Each element must reach exactly one consumer. Some elements first pass
- * through BLMOVE to another list, which may be in another shard.
+ * Runs many producers and blocked consumers across all workers. Each element must reach exactly one consumer. Some
+ * elements first pass through BLMOVE to another list, which may be in another shard.
  */
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -104,8 +104,8 @@ async function allTaken(client: RespClient, lists: readonly string[]): Promise<v
 }
 
 /**
- * Pushes to a key that one client is blocked on, while other clients try LPOP on it. The blocked client must always get the element.
- * Returns how many elements the other clients got.
+ * Pushes to a key that one client is blocked on, while other clients try LPOP on it. The blocked client must always get
+ * the element. Returns how many elements the other clients got.
  */
 export async function stealingRace(server: ServerProcess, key: string, rounds: number): Promise<number> {
   const [waiter, pusher, ...thieves] = await Promise.all(Array.from({ length: 5 }, () => server.connect()));

@@ -92,7 +92,9 @@ export function longValueCommand(keys: readonly string[], valueBytes: number): R
   };
 }
 
-/** Generates counter commands. Every lost or duplicated increment shows in the values, however deep the pipelines are. */
+/**
+ * Generates counter commands. Every lost or duplicated increment shows in the values, however deep the pipelines are.
+ */
 export function counterCommand(keys: readonly string[]): Race['command'] {
   return (roll) => {
     const key = keys[roll(keys.length)];

@@ -1,6 +1,6 @@
 /**
- * Checks that under a mixed load every request gets a reply, money and tokens are conserved, and a reload keeps the data.
- * HUNT_SECONDS=300 makes each hunt longer; HUNT_SEED repeats its commands.
+ * Checks that under a mixed load every request gets a reply, money and tokens are conserved, and a reload keeps the
+ * data. HUNT_SECONDS=300 makes each hunt longer; HUNT_SEED repeats its commands.
  */
 import { afterEach, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';

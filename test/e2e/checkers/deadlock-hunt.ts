@@ -1,6 +1,7 @@
 /**
- * These clients create as much latch contention as they can, with scripts that access undeclared keys, transactions, cross-shard commands,
- * blocking pops, whole-keyspace commands and snapshots. No client may hang, every request must get a reply, and the invariants must hold.
+ * These clients create as much latch contention as they can, with scripts that access undeclared keys, transactions,
+ * cross-shard commands, blocking pops, whole-keyspace commands and snapshots. No client may hang, every request must
+ * get a reply, and the invariants must hold.
  *
  *   money     database 0: transfers and sums                tokens    database 0: BLPOP one of few tokens, push it elsewhere, BLMOVE
  *   noise     database 1: anything, also errors, FLUSHDB    janitor   snapshots and rewrites, one after the other

@@ -46,7 +46,10 @@ export function noiseCommand(roll: Roll): Command {
   return choices[roll(choices.length)];
 }
 
-/** ARGV holds the steps as JSON. A guarded step may fail, while an unguarded failure ends the script. It returns its last argument. */
+/**
+ * ARGV holds the steps as JSON. A guarded step may fail, while an unguarded failure ends the script. It returns its
+ * last argument.
+ */
 const RUN = `
 for i = 1, #ARGV - 1 do
   local step = cjson.decode(ARGV[i])
@@ -55,7 +58,9 @@ for i = 1, #ARGV - 1 do
 end
 return ARGV[#ARGV]`;
 
-/** Returns a script of random commands, mostly over undeclared keys. Some scripts fail, and some are new to the server. */
+/**
+ * Returns a script of random commands, mostly over undeclared keys. Some scripts fail, and some are new to the server.
+ */
 export function noiseScript(roll: Roll): Command {
   const steps = Array.from({ length: 1 + roll(6) }, () => {
     if (roll(20) === 0) return { raise: true };

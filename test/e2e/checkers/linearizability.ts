@@ -1,6 +1,7 @@
 /**
- * Is there an order of these operations, each at one moment between its call and its return, that explains every output?
- * Wing and Gong's search with Lowe's cache: states already tried for the same set of linearized operations are not tried again.
+ * Is there an order of these operations, each at one moment between its call and its return, that explains every
+ * output? Wing and Gong's search with Lowe's cache: states already tried for the same set of linearized operations are
+ * not tried again.
  */
 
 /** One operation of a history. Times are of one clock. */

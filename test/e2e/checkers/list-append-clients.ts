@@ -1,4 +1,7 @@
-/** Clients that run transactions of list appends and reads on a server, and note what they saw for the list-append checker. */
+/**
+ * Clients that run transactions of list appends and reads on a server, and note what they saw for the list-append
+ * checker.
+ */
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';

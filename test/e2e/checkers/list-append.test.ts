@@ -1,4 +1,7 @@
-/** Tests the checker itself: it must find each anomaly in a handmade history, and accept serial histories that overlap in time. */
+/**
+ * Tests the checker itself: it must find each anomaly in a handmade history, and accept serial histories that overlap
+ * in time.
+ */
 import { expect, test } from 'vitest';
 import { dice } from './concurrent-clients.ts';
 import { type Append, checkListAppend, type ListTransaction, type Outcome, type Read } from './list-append.ts';

@@ -1,14 +1,15 @@
 /**
- * Strict serializability of transactions of list appends and whole-list reads, by cycles in the graph of their dependencies: the
- * method of Elle's list-append checker.
+ * Strict serializability of transactions of list appends and whole-list reads, by cycles in the graph of their
+ * dependencies: the method of Elle's list-append checker.
  *
- * Each appended value is unique, so a read of a list tells the order of all appends to it (the *version order* of the key is its
- * longest read), and every transaction's position among the others of that key:
+ * Each appended value is unique, so a read of a list tells the order of all appends to it (the *version order* of the
+ * key is its longest read), and every transaction's position among the others of that key:
  *
  *   wr   it appended the last value of what the other read        ww   it appended the value before one of the other's
  *   rw   it read the list as it was before the other appended     rt   it got its reply before the other was sent
  *
- * Serializable transactions form no cycle. `fail` means that a transaction had no effect, and `info` that its outcome is unknown.
+ * Serializable transactions form no cycle. `fail` means that a transaction had no effect, and `info` that its outcome
+ * is unknown.
  */
 export type Outcome = 'ok' | 'fail' | 'info';
 
@@ -34,7 +35,10 @@ export interface ListTransaction {
 
 export type EdgeKind = 'ww' | 'wr' | 'rw' | 'rt';
 export interface Anomaly {
-  /** G0, G1a, G1b, G1c, G-single, G2-item (with -realtime), internal, duplicate, phantom, incompatible-order, lost-append. */
+  /**
+   * G0, G1a, G1b, G1c, G-single, G2-item (with -realtime), internal, duplicate, phantom, incompatible-order,
+   * lost-append.
+   */
   readonly kind: string;
   readonly text: string;
 }
@@ -44,7 +48,9 @@ interface Edge {
   readonly kind: EdgeKind;
 }
 
-/** Returns all anomalies of a history. An empty list means that it is strictly serializable as far as its reads show. */
+/**
+ * Returns all anomalies of a history. An empty list means that it is strictly serializable as far as its reads show.
+ */
 export function checkListAppend(history: readonly ListTransaction[]): Anomaly[] {
   const checker = new ListAppendChecker(history);
   return checker.check();
@@ -188,7 +194,9 @@ class ListAppendChecker {
     return this.writers.get(nameOf(key, value))!;
   }
 
-  /** Adds the transitively reduced real-time order: each new call follows the latest transactions that have returned. */
+  /**
+   * Adds the transitively reduced real-time order: each new call follows the latest transactions that have returned.
+   */
   private addRealTime(): void {
     const events = this.history.flatMap(({ callMs, returnMs, outcome }, t) =>
       outcome === 'ok'
@@ -215,7 +223,10 @@ class ListAppendChecker {
   }
 }
 
-/** Checks a read against the transaction's own `values`, which are the whole list if `whole` is set and its tail otherwise. */
+/**
+ * Checks a read against the transaction's own `values`, which are the whole list if `whole` is set and its tail
+ * otherwise.
+ */
 function agrees(read: readonly string[], values: readonly string[], whole: boolean): boolean {
   const skipped = read.length - values.length;
   return (whole ? skipped === 0 : skipped >= 0) && values.every((value, i) => read[skipped + i] === value);

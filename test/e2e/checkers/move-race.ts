@@ -1,6 +1,6 @@
 /**
- * Clients work while their connections move from worker to worker. Each client counts with INCR in a key of its own, so a command that is
- * lost, doubled or out of order shows in the replies or in the final count. So does a lost SELECT.
+ * Clients work while their connections move from worker to worker. Each client counts with INCR in a key of its own, so
+ * a command that is lost, doubled or out of order shows in the replies or in the final count. So does a lost SELECT.
  */
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -25,7 +25,9 @@ async function rawClient(server: ServerProcess, count: (client: RespClient, time
   return { count: (times: number) => count(client, times), close: () => client.close() };
 }
 
-/** A client that sends `before` and `after` around each INCR, each in a write of its own. The last reply has the count. */
+/**
+ * A client that sends `before` and `after` around each INCR, each in a write of its own. The last reply has the count.
+ */
 function stepwise(server: ServerProcess, key: string, before: Command[], after: Command[]): Promise<CountingClient> {
   let previous: Promise<unknown> = Promise.resolve();
   const once = async (client: RespClient): Promise<unknown> => {
@@ -78,7 +80,10 @@ async function movesOf(client: RespClient): Promise<number> {
   return Number(moves[1]);
 }
 
-/** Runs until the server has made `moves` moves. Throws at the first wrong reply, and if one takes longer than `timeoutMs`. */
+/**
+ * Runs until the server has made `moves` moves. Throws at the first wrong reply, and if one takes longer than
+ * `timeoutMs`.
+ */
 export async function moveRace(
   server: ServerProcess,
   moves: number,

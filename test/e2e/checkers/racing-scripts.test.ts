@@ -1,6 +1,7 @@
 /**
- * Checks that scripts over declared and undeclared keys of all shards are strictly serializable together with transactions, that money is
- * conserved, and that a reload keeps the data. RACE_TRANSACTIONS=100000 makes each run longer; RACE_SEED repeats a run's commands.
+ * Checks that scripts over declared and undeclared keys of all shards are strictly serializable together with
+ * transactions, that money is conserved, and that a reload keeps the data. RACE_TRANSACTIONS=100000 makes each run
+ * longer; RACE_SEED repeats a run's commands.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';

@@ -17,8 +17,8 @@ function burst(): Command[] {
 }
 
 /**
- * Returns how many increments ran before the reply to ACL SETUSER, and how many after it, which must be 0. `clients` is the number of
- * writers.
+ * Returns how many increments ran before the reply to ACL SETUSER, and how many after it, which must be 0. `clients` is
+ * the number of writers.
  */
 export async function revocationRace(
   server: ServerProcess,

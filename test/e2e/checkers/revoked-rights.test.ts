@@ -1,4 +1,6 @@
-/** After the reply to ACL SETUSER, the new permissions also apply to commands sent earlier. RACE_ROUNDS=200 runs longer. */
+/**
+ * After the reply to ACL SETUSER, the new permissions also apply to commands sent earlier. RACE_ROUNDS=200 runs longer.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';

@@ -1,6 +1,6 @@
 /**
- * These clients run transactions of list appends and reads as scripts: with declared or undeclared keys, as functions, inside MULTI, and
- * with errors halfway. Plain transactions run alongside them.
+ * These clients run transactions of list appends and reads as scripts: with declared or undeclared keys, as functions,
+ * inside MULTI, and with errors halfway. Plain transactions run alongside them.
  *
  * Keys are replaced after some appends, so that a history can be long while its lists stay short.
  */
@@ -26,8 +26,8 @@ export interface ScriptRace {
 const APPENDS_PER_LIST = 40;
 
 /**
- * ARGV holds triples of operation, key and value. `end` aborts the script with an error and keeps its earlier writes. `stumble` causes an
- * error that the script catches.
+ * ARGV holds triples of operation, key and value. `end` aborts the script with an error and keeps its earlier writes.
+ * `stumble` causes an error that the script catches.
  */
 const BODY = `
 local function run(args)

@@ -1,6 +1,6 @@
 /**
- * A cheap atomicity check. Writers set all keys of a group to one unique token, so a reader that sees two tokens saw half a write. The
- * order of writes is left to the linearizability checker.
+ * A cheap atomicity check. Writers set all keys of a group to one unique token, so a reader that sees two tokens saw
+ * half a write. The order of writes is left to the linearizability checker.
  */
 import type { Reply } from '../../support/reply-reader.ts';
 
@@ -15,7 +15,9 @@ export function tornReads(reads: readonly GroupRead[]): GroupRead[] {
   return reads.filter(({ values }) => values.some((value) => value !== values[0]));
 }
 
-/** Returns the reads that find a token in no key or in several keys, while RENAME moves it among the keys of a group. */
+/**
+ * Returns the reads that find a token in no key or in several keys, while RENAME moves it among the keys of a group.
+ */
 export function lostTokens(reads: readonly GroupRead[]): GroupRead[] {
   return reads.filter(({ values }) => values.filter((value) => value !== null).length !== 1);
 }

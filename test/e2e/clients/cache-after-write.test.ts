@@ -1,6 +1,6 @@
 /**
- * A caching client may read its cache as soon as its write gets a reply, so the invalidation must arrive with that reply. The clients
- * pipeline everything, so a late invalidation arrives after the next reply.
+ * A caching client may read its cache as soon as its write gets a reply, so the invalidation must arrive with that
+ * reply. The clients pipeline everything, so a late invalidation arrives after the next reply.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { createClient } from 'redis';
@@ -43,7 +43,9 @@ describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) 
     server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 2, shards: 4 }, ...options });
   });
 
-  /** Reads and writes a key repeatedly. Returns how often it was still cached when the reply after the write arrived. */
+  /**
+   * Reads and writes a key repeatedly. Returns how often it was still cached when the reply after the write arrived.
+   */
   async function staleCopies(way: (typeof WAYS)[string], times: number, ...tracking: Command): Promise<number> {
     const client = new CachingClient(server.port, ...tracking);
     let stale = 0;

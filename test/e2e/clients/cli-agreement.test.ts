@@ -1,4 +1,7 @@
-/** `skein cli` and redis-cli print the same bytes and exit with the same status for the same commands on the same server. */
+/**
+ * `skein cli` and redis-cli print the same bytes and exit with the same status for the same commands on the same
+ * server.
+ */
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';

@@ -1,4 +1,6 @@
-/** Tests CLIENT TRACKING and CACHING inside transactions, where the settings change between the commands of one unit. */
+/**
+ * Tests CLIENT TRACKING and CACHING inside transactions, where the settings change between the commands of one unit.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';

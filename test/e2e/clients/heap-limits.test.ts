@@ -30,7 +30,10 @@ let serial = 0;
 const names = (count: number, bytes: number): string[] =>
   Array.from({ length: count }, () => `${serial++}:`.padEnd(bytes, 'x'));
 
-/** Repeats a command that takes about a megabyte, until it fails. Returns how often it has succeeded; 40 is more than the whole budget. */
+/**
+ * Repeats a command that takes about a megabyte, until it fails. Returns how often it has succeeded; 40 is more than
+ * the whole budget.
+ */
 async function fill(client: RespClient, make: () => Command): Promise<number> {
   for (let round = 0; round < 40; round++) {
     client.send(Buffer.concat([frame(make()), frame(['ECHO', 'end'])]));

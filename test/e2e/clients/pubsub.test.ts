@@ -18,7 +18,8 @@ afterEach(() => {
 afterAll(() => servers.removeAll());
 
 function io(): Redis {
-  // The ready check is an INFO, which is rejected if it arrives after SUBSCRIBE. ioredis would then reconnect unsubscribed.
+  // The ready check is an INFO, which is rejected if it arrives after SUBSCRIBE. ioredis would then reconnect
+  // unsubscribed.
   const client = new Redis({ port: server.port, host: '127.0.0.1', enableReadyCheck: false });
   client.on('error', () => {}); // the commands' own promises say what went wrong
   closers.push(() => client.disconnect());
@@ -138,7 +139,8 @@ describe('ioredis', () => {
 
   test('MONITOR shows what all connections do, without secrets', async () => {
     const [one, two] = [io(), io()];
-    // ioredis mistakes a line that arrives together with the reply to MONITOR for a reply, so no other client may be active then.
+    // ioredis mistakes a line that arrives together with the reply to MONITOR for a reply, so no other client may be
+    // active then.
     await Promise.all([one.ping(), two.ping()]);
     const monitor = await one.monitor();
     closers.push(() => monitor.disconnect());

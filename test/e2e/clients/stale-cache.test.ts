@@ -1,6 +1,6 @@
 /**
- * Caching clients on several workers read while others write. Once writes stop, no cached value may be stale (rule "durable before
- * visible"). Reads also go through the ring, where invalidations could overtake their replies.
+ * Caching clients on several workers read while others write. Once writes stop, no cached value may be stale
+ * (rule "durable before visible"). Reads also go through the ring, where invalidations could overtake their replies.
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Reply } from '../../support/reply-reader.ts';

@@ -143,7 +143,8 @@ function against(command: ServerCommand): void {
     await expect(record(recorded(...access, 'wrong'), 1)).rejects.toThrow('WRONGPASS');
   });
 
-  // This test is the last one, because a batch that another worker has begun may still write after CLIENT KILL has answered.
+  // This test is the last one, because a batch that another worker has begun may still write after CLIENT KILL has
+  // answered.
   test('an error reply or a lost connection fails the run', async () => {
     await admin.must('RPUSH', 'string:000000000', 'x');
     await expect(generator.measure(target, { ...SMALL, mix: { get: 1 }, keys: 1 }, 0)).rejects.toThrow('WRONGTYPE');

@@ -1,6 +1,6 @@
 /**
- * These clients send a whole pipeline before they read the first reply, as redis-py, Jedis and go-redis do. Requests and replies each
- * exceed the socket buffers, so a server that waits for the client to read would deadlock.
+ * These clients send a whole pipeline before they read the first reply, as redis-py, Jedis and go-redis do. Requests
+ * and replies each exceed the socket buffers, so a server that waits for the client to read would deadlock.
  */
 import net from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Runs clients that race on a few keys of each slot, and checks what they saw. The strings must be linearizable. Each list gets unique
- * numbers: it must contain each acknowledged number exactly once, and no rejected number.
+ * Runs clients that race on a few keys of each slot, and checks what they saw. The strings must be linearizable. Each
+ * list gets unique numbers: it must contain each acknowledged number exactly once, and no rejected number.
  */
 
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -58,7 +58,10 @@ export class CheckedLoad {
     if (this.failure) throw this.failure;
   }
 
-  /** Declares that the master of these slots may fail. Their strings are not used, and only pushes confirmed by WAIT must survive. */
+  /**
+   * Declares that the master of these slots may fail. Their strings are not used, and only pushes confirmed by WAIT
+   * must survive.
+   */
   async endanger(slots: readonly number[]): Promise<void> {
     this.endangered = slots;
     await within('open commands', Promise.all(this.steps), TIMEOUT_MS);

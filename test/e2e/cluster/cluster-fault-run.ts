@@ -1,6 +1,6 @@
 /**
- * Performs one fault run on three masters with a replica each, in network namespaces. Start it under `unshare --net`, with a FaultPlan as
- * JSON.
+ * Performs one fault run on three masters with a replica each, in network namespaces. Start it under `unshare --net`,
+ * with a FaultPlan as JSON.
  */
 import { execFileSync } from 'node:child_process';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';

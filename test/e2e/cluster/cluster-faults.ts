@@ -33,7 +33,10 @@ async function stop(node: ClusterNode): Promise<Repair> {
   return async () => node.server.signal('SIGCONT');
 }
 
-/** Cuts `nodes` off from the other nodes, but not from clients. Returns when the master, which is among `nodes`, rejects writes. */
+/**
+ * Cuts `nodes` off from the other nodes, but not from clients. Returns when the master, which is among `nodes`, rejects
+ * writes.
+ */
 async function isolate({ cluster, network, master, slots }: Scene, ...nodes: ClusterNode[]): Promise<Repair> {
   const inside = nodes.map((node) => cluster.nodes.indexOf(node));
   const outside = [...cluster.nodes.keys()].filter((host) => !inside.includes(host));

@@ -1,4 +1,6 @@
-/** The replies of CLUSTER, byte for byte against a node of Redis 7.2 that has all slots. Only ids and ports are masked. */
+/**
+ * The replies of CLUSTER, byte for byte against a node of Redis 7.2 that has all slots. Only ids and ports are masked.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { RespClient } from '../../support/resp-client.ts';
 import { referenceServer } from '../../support/server-command.ts';

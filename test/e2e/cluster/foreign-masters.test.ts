@@ -1,4 +1,7 @@
-/** Tests a Skein replica whose master is a Redis 8.8 or Valkey 9.1 node that uses cluster features specific to that server. */
+/**
+ * Tests a Skein replica whose master is a Redis 8.8 or Valkey 9.1 node that uses cluster features specific to that
+ * server.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -14,7 +17,10 @@ afterEach(() => servers.removeAll());
 
 const applyError = async (node: ClusterNode) => (await node.info('replication'))['master_apply_error'];
 
-/** Adds a replica with epoch 0, because Valkey can miss that a node with a higher epoch than its master has become a replica. */
+/**
+ * Adds a replica with epoch 0, because Valkey can miss that a node with a higher epoch than its master has become a
+ * replica.
+ */
 async function addReplica(cluster: TestCluster, master: ClusterNode): Promise<ClusterNode> {
   const [replica] = await cluster.startNodes([SKEIN]);
   await cluster.meet();

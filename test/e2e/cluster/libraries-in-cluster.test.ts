@@ -112,7 +112,8 @@ test('no acknowledged write is lost when the slot moves key by key', async () =>
     'KEYS',
     ...[...writers.acknowledged.keys()].filter((key) => key !== JOBS),
   );
-  // The writers follow ASK now. BullMQ's scripts name keys that do not exist, so they get TRYAGAIN until the slot is closed.
+  // The writers follow ASK now. BullMQ's scripts name keys that do not exist, so they get TRYAGAIN until the slot is
+  // closed.
   await writers.goOn(cluster, JOBS);
   await cluster.moveSlot(SLOT, source, target);
   await cluster.settled();

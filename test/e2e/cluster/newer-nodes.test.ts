@@ -1,4 +1,7 @@
-/** Tests the migration from a Redis cluster to Skein and back (docs/guide/cluster.md), with each newer version of Redis and Valkey. */
+/**
+ * Tests the migration from a Redis cluster to Skein and back (docs/guide/cluster.md), with each newer version of Redis
+ * and Valkey.
+ */
 import { afterAll, test } from 'vitest';
 import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';

@@ -1,4 +1,7 @@
-/** Commands that change the cluster pass through two other threads. This must be invisible to the clients of every worker. */
+/**
+ * Commands that change the cluster pass through two other threads. This must be invisible to the clients of every
+ * worker.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';

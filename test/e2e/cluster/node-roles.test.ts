@@ -1,4 +1,6 @@
-/** The cluster bus decides a node's role, and replication follows that decision. The tests run in order on one cluster. */
+/**
+ * The cluster bus decides a node's role, and replication follows that decision. The tests run in order on one cluster.
+ */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';

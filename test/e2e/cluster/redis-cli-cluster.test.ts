@@ -1,4 +1,7 @@
-/** Manages a mixed cluster of Skein and Redis nodes with `redis-cli --cluster` alone. Each test continues from the previous one. */
+/**
+ * Manages a mixed cluster of Skein and Redis nodes with `redis-cli --cluster` alone. Each test continues from the
+ * previous one.
+ */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { run } from '../../support/run-program.ts';

@@ -1,4 +1,7 @@
-/** Sends the same commands to a Skein cluster and to a Redis 7.2 cluster with the same layout. The reply bytes must be equal. */
+/**
+ * Sends the same commands to a Skein cluster and to a Redis 7.2 cluster with the same layout. The reply bytes must be
+ * equal.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';
@@ -11,8 +14,8 @@ const servers = new ServerGroup();
 let clusters: TestCluster[];
 
 /**
- * Each case names the node that gets its commands. `$0` is the id of the first node. In a script, `_` is a space and `|` a newline.
- * The first master has the keys b (slot 3300) and c, the second has a (slot 15495).
+ * Each case names the node that gets its commands. `$0` is the id of the first node. In a script, `_` is a space and
+ * `|` a newline. The first master has the keys b (slot 3300) and c, the second has a (slot 15495).
  */
 const CASES: [title: string, node: number, commands: string][] = [
   [

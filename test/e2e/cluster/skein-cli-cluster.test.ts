@@ -1,4 +1,7 @@
-/** `skein cli` makes, checks and uses a cluster, and prints what redis-cli prints. Each test continues from the previous one. */
+/**
+ * `skein cli` makes, checks and uses a cluster, and prints what redis-cli prints. Each test continues from the previous
+ * one.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { type Finished, run } from '../../support/run-program.ts';

@@ -1,4 +1,6 @@
-/** Tests pipelines, pub/sub and blocked clients in a cluster of a Skein master, its Skein replica and a Redis master. */
+/**
+ * Tests pipelines, pub/sub and blocked clients in a cluster of a Skein master, its Skein replica and a Redis master.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { decodeReply } from '../../support/reply-reader.ts';

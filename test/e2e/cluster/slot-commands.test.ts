@@ -1,4 +1,6 @@
-/** CLUSTERSCAN, CLUSTER FLUSHSLOT, HOTKEYS with SLOTS and the patterns of SORT, beside the servers that they come from. */
+/**
+ * CLUSTERSCAN, CLUSTER FLUSHSLOT, HOTKEYS with SLOTS and the patterns of SORT, beside the servers that they come from.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';

@@ -1,5 +1,6 @@
 /**
- * Tests CLUSTER MIGRATESLOTS over a link that drops all traffic at each step, and over TLS. The tests run in order, each with its own slot.
+ * Tests CLUSTER MIGRATESLOTS over a link that drops all traffic at each step, and over TLS. The tests run in order,
+ * each with its own slot.
  */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -29,7 +30,10 @@ describe('a link that drops all traffic', () => {
     return () => proxy.close();
   });
 
-  /** The source waits `seconds` for a reply. On a busy machine an earlier step may time out; the migration is then restarted. */
+  /**
+   * The source waits `seconds` for a reply. On a busy machine an earlier step may time out; the migration is then
+   * restarted.
+   */
   async function moveUpTo(step: string, seconds: number, state?: RegExp) {
     proxy.heal();
     for (const node of cluster.nodes) await node.must('CONFIG', 'SET', ...LONG_TIMEOUTS);

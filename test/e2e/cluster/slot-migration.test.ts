@@ -1,4 +1,7 @@
-/** CLUSTER MIGRATESLOTS between two Skeins, with a fault at each step. The tests run in order on one cluster, each with slots of its own. */
+/**
+ * CLUSTER MIGRATESLOTS between two Skeins, with a fault at each step. The tests run in order on one cluster, each with
+ * slots of its own.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { formatNodesConf, parseNodesConf } from '../../../src/features/cluster/bus/nodes-conf.ts';
@@ -56,8 +59,8 @@ async function run(node: ClusterNode, tag: string, ...lines: string[]): Promise<
 }
 
 /**
- * Starts a slot migration and pauses it before `step`. Before SYNC the target has the snapshot; before TAKE the source has paused its
- * clients.
+ * Starts a slot migration and pauses it before `step`. Before SYNC the target has the snapshot; before TAKE the source
+ * has paused its clients.
  */
 async function moveUpTo(step: string, slot = ++lastSlot): Promise<{ slot: number; keys: string[]; held: HeldStep }> {
   const keys = await fillSlot(source, slot);

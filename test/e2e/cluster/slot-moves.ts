@@ -55,7 +55,9 @@ export async function begin(cluster: TestCluster, node: ClusterNode, ...command:
   return { reply };
 }
 
-/** Announces another port, and returns when all Skein nodes know it. Redis would take seconds, and is never a source. */
+/**
+ * Announces another port, and returns when all Skein nodes know it. Redis would take seconds, and is never a source.
+ */
 export async function announce(cluster: TestCluster, node: ClusterNode, port: number): Promise<void> {
   await node.must('CONFIG', 'SET', 'cluster-announce-port', port);
   for (const other of cluster.running.filter(({ kind }) => kind === 'skein')) {
@@ -101,7 +103,10 @@ export class StepProxy {
     return new Promise((spring) => (this.trap = { step, spring }));
   }
 
-  /** Blocks all traffic on open connections permanently, and on new ones until `heal`. No node learns that the other has closed its end. */
+  /**
+   * Blocks all traffic on open connections permanently, and on new ones until `heal`. No node learns that the other has
+   * closed its end.
+   */
   partition(): void {
     this.isPartitioned = true;
     this.lostConnections = 0;

@@ -23,11 +23,16 @@ export interface ClusterPlan extends NodeOptions {
   readonly replicas?: readonly ServerCommand[];
 }
 
-/** The node timeout stays at 15 s, so a busy machine causes no failover. A test that wants one lowers it (`configure`). */
+/**
+ * The node timeout stays at 15 s, so a busy machine causes no failover. A test that wants one lowers it (`configure`).
+ */
 const OPTIONS: Options = { 'cluster-enabled': 'yes', 'enable-debug-command': 'yes' };
 const SKEIN_OPTIONS: Options = { workers: 1, shards: 2 };
 
-/** Returns what all nodes must agree on. A replica shows the epoch that it last heard from its master, so only masters' epochs count. */
+/**
+ * Returns what all nodes must agree on. A replica shows the epoch that it last heard from its master, so only masters'
+ * epochs count.
+ */
 function signature(view: readonly NodeLine[]): string {
   const lines = view.map(({ id, master, epoch, slots }) => {
     const owned = slots.filter((range) => !range.startsWith('['));
@@ -161,7 +166,9 @@ export class TestCluster {
     await this.settled();
   }
 
-  /** Runs CLUSTER FAILOVER and retries it, because a node aborts it after five seconds, which a busy machine can exceed. */
+  /**
+   * Runs CLUSTER FAILOVER and retries it, because a node aborts it after five seconds, which a busy machine can exceed.
+   */
   async failOver(replica: ClusterNode, ...options: string[]): Promise<void> {
     let askedAt = -Infinity;
     await this.until(`${replica.port} takes over`, async () => {

@@ -1,4 +1,7 @@
-/** The commit log in a real server: one sync per commit, what it brings back after a loss of power, and when its file exists. */
+/**
+ * The commit log in a real server: one sync per commit, what it brings back after a loss of power, and when its file
+ * exists.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * Checks the data recovered after a crash. For each client, the keys of each shard must match some prefix of its commands that includes all
- * durable ones. A command that changed several shards must be present in all of them or in none.
+ * Checks the data recovered after a crash. For each client, the keys of each shard must match some prefix of its
+ * commands that includes all durable ones. A command that changed several shards must be present in all of them or in
+ * none.
  */
 import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';
 import type { ClientHistory, KeyValues } from './crash-load.ts';

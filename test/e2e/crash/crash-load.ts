@@ -1,6 +1,6 @@
 /**
- * Clients that write until the server dies, each on keys of its own, and what they know afterwards: which commands they sent,
- * in which order, and which were acknowledged.
+ * Clients that write until the server dies, each on keys of its own, and what they know afterwards: which commands they
+ * sent, in which order, and which were acknowledged.
  */
 
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';

@@ -1,4 +1,7 @@
-/** A torn tail is truncated with a warning. Damage in the middle of a file fails the startup, which names the file and offset. */
+/**
+ * A torn tail is truncated with a warning. Damage in the middle of a file fails the startup, which names the file and
+ * offset.
+ */
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';

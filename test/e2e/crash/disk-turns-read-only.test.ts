@@ -1,6 +1,6 @@
 /**
- * The kernel makes the file system read-only under a running server, as it does after a disk error. Writes must be rejected, reads served,
- * and no file operation may hang. After a remount, everything acknowledged must be present.
+ * The kernel makes the file system read-only under a running server, as it does after a disk error. Writes must be
+ * rejected, reads served, and no file operation may hang. After a remount, everything acknowledged must be present.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
@@ -41,8 +41,8 @@ describe.skipIf(!can)(`a disk that turns read-only (seed ${SEED})`, () => {
     const load = new WriteLoad(WRITERS, SEED);
     await load.begin(server);
     await waitUntil('writes', () => load.acknowledged >= ENOUGH_WRITES);
-    // No sync may be in flight at that moment, because ext4 (Linux 6.18) sometimes reports success for it and loses the bytes. A ten-line
-    // program that writes and syncs showed this: 1 of 75 files was shorter than what had been synced.
+    // No sync may be in flight at that moment, because ext4 (Linux 6.18) sometimes reports success for it and loses the
+    // bytes. A ten-line program that writes and syncs showed this: 1 of 75 files was shorter than what had been synced.
     await load.end();
     disk.becomeReadOnly();
     await load.begin(server);

@@ -1,6 +1,7 @@
 /**
- * Tests the rule "durability by key". After a kill, keys with `none` are gone and all others are unchanged, whichever commands mixed them.
- * After a power loss, acknowledged writes to `always` keys survive even if their shard is `everysec`. Rules may change at any time.
+ * Tests the rule "durability by key". After a kill, keys with `none` are gone and all others are unchanged, whichever
+ * commands mixed them. After a power loss, acknowledged writes to `always` keys survive even if their shard is
+ * `everysec`. Rules may change at any time.
  *
  *   CRASH_ROUNDS=20 npx vitest run test/e2e/crash/durability-by-key     longer
  *   CRASH_SEED=7 npx vitest run test/e2e/crash/durability-by-key

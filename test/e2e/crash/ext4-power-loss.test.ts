@@ -1,6 +1,7 @@
 /**
- * Tests power loss on a real file system: ext4 on a loop device, shut down without flushing its journal. Writes acknowledged under `always`
- * must survive, also during a journal rewrite. Servers that sync too late or never must be detected.
+ * Tests power loss on a real file system: ext4 on a loop device, shut down without flushing its journal. Writes
+ * acknowledged under `always` must survive, also during a journal rewrite. Servers that sync too late or never must be
+ * detected.
  *
  *   POWER_ROUNDS=50 npx vitest run test/e2e/crash/ext4-power-loss      longer
  */

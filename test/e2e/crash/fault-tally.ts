@@ -1,6 +1,6 @@
 /**
- * Counts the injected faults by kind, and the acknowledged writes that were verified. tally-total.ts prints the totals at the end of the
- * run, because a harness that checks nothing would pass too.
+ * Counts the injected faults by kind, and the acknowledged writes that were verified. tally-total.ts prints the totals
+ * at the end of the run, because a harness that checks nothing would pass too.
  */
 import { appendFileSync } from 'node:fs';
 

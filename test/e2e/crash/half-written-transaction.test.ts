@@ -1,6 +1,6 @@
 /**
- * If the process dies while a cross-shard transaction is in only one of its two files, recovery rolls it back along with everything after
- * it in that file. So nothing after it may be acknowledged until then, under any policy.
+ * If the process dies while a cross-shard transaction is in only one of its two files, recovery rolls it back along
+ * with everything after it in that file. So nothing after it may be acknowledged until then, under any policy.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';

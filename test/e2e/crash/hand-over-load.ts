@@ -1,6 +1,6 @@
 /**
- * Runs producers and blocked consumers until the server dies, and tracks every element across crashes. An element must be in a list,
- * delivered to one consumer, or in flight to one at the crash. A popped element must never reappear.
+ * Runs producers and blocked consumers until the server dies, and tracks every element across crashes. An element must
+ * be in a list, delivered to one consumer, or in flight to one at the crash. A popped element must never reappear.
  */
 
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -68,8 +68,8 @@ export class HandOverAccount {
   }
 
   /**
-   * Checks the contents of all lists after a crash, and throws if they are impossible. `isClean` means a clean shutdown, after which
-   * nothing may be in flight, because Redis also sends its pending replies.
+   * Checks the contents of all lists after a crash, and throws if they are impossible. `isClean` means a clean
+   * shutdown, after which nothing may be in flight, because Redis also sends its pending replies.
    */
   settle(found: readonly string[], isClean: boolean): void {
     if (isClean) this.room = 0;

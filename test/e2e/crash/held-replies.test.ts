@@ -1,6 +1,6 @@
 /**
- * While syncs are held back, a reply that shows an unsynced change stays in the server, and other replies leave (rule "replies wait for
- * their keys").
+ * While syncs are held back, a reply that shows an unsynced change stays in the server, and other replies leave
+ * (rule "replies wait for their keys").
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,10 @@ const HELD_SYNCS: Plant = {
     while (fs.existsSync(process.env.SKEIN_HOLD));`,
 };
 
-/** Lines of commands, separated by semicolons. Each line has its own client. The tags {a} and {b} are in different shards. */
+/**
+ * Lines of commands, separated by semicolons. Each line has its own client. The tags {a} and {b} are in different
+ * shards.
+ */
 interface Story {
   /** This line completes before syncs are held back. */
   readonly before?: string;
@@ -178,7 +181,8 @@ describeSkein('while syncs are held back', () => {
   test('an evicted key is not shown as absent', async () => {
     const before = 'EXPIRE {a}k 1000; CONFIG SET maxmemory-policy volatile-ttl';
     const held = ['CONFIG SET maxmemory 1; SET {a}x 1; DBSIZE', 'GET {a}k'];
-    // SET evicts for half a millisecond, and leaves the rest to the background. Until then GET rightly shows the key at once.
+    // SET evicts for half a millisecond, and leaves the rest to the background. Until then GET rightly shows the key at
+    // once.
     const story = { before, held, info: 'evicted_keys:1\r', free: OTHERS };
     expect(await earlyReplies(await start({}), story)).toEqual([]);
   });

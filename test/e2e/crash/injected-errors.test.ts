@@ -1,6 +1,6 @@
 /**
- * Tests errors and delays that strace injects into a running server, and a disk that is really full. Acknowledged writes survive, reads are
- * served, and writes are rejected with a reason and accepted again when that is safe.
+ * Tests errors and delays that strace injects into a running server, and a disk that is really full. Acknowledged
+ * writes survive, reads are served, and writes are rejected with a reason and accepted again when that is safe.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';

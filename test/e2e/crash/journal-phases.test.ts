@@ -1,7 +1,8 @@
 /**
- * Runs kill -9 at each phase of a record (staged, published, half written, written, synced, durable, acknowledged), during recovery, and at
- * each phase of a journal rewrite. The server kills itself the n-th time it passes a planted point. Each start recovers from the previous
- * crash and is then killed itself, so one data set goes through all phases.
+ * Runs kill -9 at each phase of a record (staged, published, half written, written, synced, durable, acknowledged),
+ * during recovery, and at each phase of a journal rewrite. The server kills itself the n-th time it passes a planted
+ * point. Each start recovers from the previous crash and is then killed itself, so one data set goes through all
+ * phases.
  *
  *   CRASH_PASSAGES=1000 npx vitest run test/e2e/crash/journal-phases      every passage, until a run is not killed
  */
@@ -172,7 +173,10 @@ describeSkein(`kill at each phase (seed ${SEED})`, () => {
     client.close();
   }
 
-  /** Recovers the data, then runs a load until it finishes or the plant kills the server. Returns true if the plant was hit. */
+  /**
+   * Recovers the data, then runs a load until it finishes or the plant kills the server. Returns true if the plant was
+   * hit.
+   */
   async function crashAt(plants: readonly Plant[], rewriting = false): Promise<boolean> {
     const server = servers.add(await ServerProcess.start(options(plants)));
     await check(server);

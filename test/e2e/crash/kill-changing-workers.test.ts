@@ -1,4 +1,7 @@
-/** Like kill-under-load.test.ts, while shards change owners and worker threads start and exit. CRASH_ROUNDS=50 makes it longer. */
+/**
+ * Like kill-under-load.test.ts, while shards change owners and worker threads start and exit. CRASH_ROUNDS=50 makes it
+ * longer.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
 import { SKEIN } from '../../support/server-command.ts';

@@ -1,7 +1,7 @@
 /**
- * Kills the server or cuts its power at random moments while elements are handed to blocked clients (BLPOP and similar), repeatedly on the
- * same data. A delivered element must exist nowhere else. Every pushed element must be in a list, delivered, or in flight to a client that
- * got no reply.
+ * Kills the server or cuts its power at random moments while elements are handed to blocked clients (BLPOP and
+ * similar), repeatedly on the same data. A delivered element must exist nowhere else. Every pushed element must be in a
+ * list, delivered, or in flight to a client that got no reply.
  *
  *   CRASH_ROUNDS=100 npx vitest run test/e2e/crash/killed-hand-overs      longer
  *   CRASH_SEED=…                                                      the same commands again (the timing still varies)

@@ -1,4 +1,7 @@
-/** MULTI/EXEC moves money across all shards while the server is killed. Recovery must keep the total. CRASH_ROUNDS=20 adds kills. */
+/**
+ * MULTI/EXEC moves money across all shards while the server is killed. Recovery must keep the total. CRASH_ROUNDS=20
+ * adds kills.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';

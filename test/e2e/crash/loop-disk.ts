@@ -1,7 +1,7 @@
 /**
- * A disk whose power can be cut: an ext4 image on a loop device, which the kernel shuts down without flushing its journal. Unsynced data is
- * lost, including names and renames. The kernel can also make the disk read-only while files are open for writing, as it does after an
- * error. This needs root, mount, mkfs.ext4 and perl.
+ * A disk whose power can be cut: an ext4 image on a loop device, which the kernel shuts down without flushing its
+ * journal. Unsynced data is lost, including names and renames. The kernel can also make the disk read-only while files
+ * are open for writing, as it does after an error. This needs root, mount, mkfs.ext4 and perl.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -53,8 +53,8 @@ export class LoopDisk {
 
   private async unmount(): Promise<void> {
     await waitUntil('the disk is free', () => spawnSync('umount', [this.directory]).status === 0);
-    // A mount namespace that another test has made meanwhile has a copy of the mount. That would keep the failed file system alive, and the
-    // next mount would get it again. Removing the directory unmounts all copies.
+    // A mount namespace that another test has made meanwhile has a copy of the mount. That would keep the failed file
+    // system alive, and the next mount would get it again. Removing the directory unmounts all copies.
     rmdirSync(this.directory);
     mkdirSync(this.directory);
     await waitUntil('the loop device is free', () => execFileSync('losetup', ['-j', this.image]).length === 0);

@@ -1,6 +1,6 @@
 /**
- * Simulates power loss by dropping bytes that no fsync has covered. Nothing acknowledged may be lost under `always`, and cross-shard
- * commands must be recovered entirely or not at all under every policy.
+ * Simulates power loss by dropping bytes that no fsync has covered. Nothing acknowledged may be lost under `always`,
+ * and cross-shard commands must be recovered entirely or not at all under every policy.
  *
  *   POWER_ROUNDS=50 npx vitest run test/e2e/crash/power-loss      longer
  */

@@ -1,7 +1,8 @@
 /**
- * Simulates power loss without the kernel. A plant makes the server log, after every sync, the file size at the start of that sync. After a
- * kill, the test drops what no sync covered. A real power loss may keep any unsynced pages, so the test sometimes keeps a part, with holes.
- * Creations and renames are undone if their directory was not synced since. Removals are kept, because that combination is the worst case.
+ * Simulates power loss without the kernel. A plant makes the server log, after every sync, the file size at the start
+ * of that sync. After a kill, the test drops what no sync covered. A real power loss may keep any unsynced pages, so
+ * the test sometimes keeps a part, with holes. Creations and renames are undone if their directory was not synced
+ * since. Removals are kept, because that combination is the worst case.
  */
 import { existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,7 +12,9 @@ import { cutFile, fileBytes, increments, zeroBytes } from './data-files.ts';
 import { recordFaults } from './fault-tally.ts';
 
 const SYNC_LOG = 'synced-sizes.txt';
-/** This directory keeps hard links to the files that renames replaced, and the commit log as it was at its last sync. */
+/**
+ * This directory keeps hard links to the files that renames replaced, and the commit log as it was at its last sync.
+ */
 const REPLACED = 'replaced';
 const PAGE_BYTES = 4096;
 
@@ -89,7 +92,10 @@ function syncedBytes(directory: string, path: string): number {
   return Math.min(Number(last.split(' ')[0]), fileBytes(path));
 }
 
-/** Drops each shard's unsynced bytes, entirely or from a random offset, and may zero a remaining page. Returns the bytes dropped. */
+/**
+ * Drops each shard's unsynced bytes, entirely or from a random offset, and may zero a remaining page. Returns the bytes
+ * dropped.
+ */
 export function losePower(directory: string, shards: number, roll: (limit: number) => number): number {
   let dropped = 0;
   recordFaults('losses of power');

@@ -1,6 +1,6 @@
 /**
- * Runs kill -9 at each phase of taking over the files of a Redis server. The next start must have all the data, Redis's files must be
- * unchanged but for the fence, and no partial files may remain.
+ * Runs kill -9 at each phase of taking over the files of a Redis server. The next start must have all the data, Redis's
+ * files must be unchanged but for the fence, and no partial files may remain.
  */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

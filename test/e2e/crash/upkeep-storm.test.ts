@@ -1,7 +1,8 @@
 /**
- * Runs snapshots, journal rewrites, journal switches, reloads, flushes and shutdowns concurrently and in random order, under writes and on
- * a disk with random failures, then kill -9. Nothing acknowledged may be lost, two-key commands stay atomic, and a restart keeps the
- * digest. Once the disk recovers, nothing may hang, and no file may be left open or left behind.
+ * Runs snapshots, journal rewrites, journal switches, reloads, flushes and shutdowns concurrently and in random order,
+ * under writes and on a disk with random failures, then kill -9. Nothing acknowledged may be lost, two-key commands
+ * stay atomic, and a restart keeps the digest. Once the disk recovers, nothing may hang, and no file may be left open
+ * or left behind.
  *
  *   CRASH_ROUNDS=50 npx vitest run test/e2e/crash/upkeep-storm      longer
  */
@@ -30,7 +31,10 @@ const OPERATIONS = 25;
 const SETTLE_MS = 30_000;
 /** A planted fault may cause a hang, so this shorter timeout detects it sooner. */
 const PLANTED_SETTLE_MS = 6000;
-/** One in this many file system calls fails. High rates hit the first steps of an operation, and low rates reach the last ones. */
+/**
+ * One in this many file system calls fails. High rates hit the first steps of an operation, and low rates reach the
+ * last ones.
+ */
 const ONE_IN = [4, 12, 40];
 
 type Commands = readonly (readonly (string | number)[])[];
@@ -127,7 +131,9 @@ async function settle(server: ServerProcess): Promise<void> {
   client.close();
 }
 
-/** Checks that only journals are open, and that the directories hold only the snapshot and the files in the manifests. */
+/**
+ * Checks that only journals are open, and that the directories hold only the snapshot and the files in the manifests.
+ */
 async function expectTidy(server: ServerProcess): Promise<void> {
   const home = join(server.directory, 'appendonlydir');
   // The partial snapshot of a killed server stays, as in Redis.
@@ -207,7 +213,8 @@ async function weather(
     recordFaults('kills after a storm of upkeep');
     await restart();
     expect(await digest(server)).toBe(before);
-    // Second, the server is killed amid operations that keep the journal on. Sometimes syncs fail too, which stops all writes.
+    // Second, the server is killed amid operations that keep the journal on. Sometimes syncs fail too, which stops all
+    // writes.
     await load.begin(server);
     const victim = server;
     const stormed = storm(victim, roll, UPKEEP);

@@ -1,6 +1,7 @@
 /**
- * Tests what clients get while the disk fails, under every policy. Every read gets a reply, the write that hits the failure gets a prompt
- * and truthful one, and later writes get MISCONF. No client hangs. ARCHITECTURE.md has the same table.
+ * Tests what clients get while the disk fails, under every policy. Every read gets a reply, the write that hits the
+ * failure gets a prompt and truthful one, and later writes get MISCONF. No client hangs. ARCHITECTURE.md has the same
+ * table.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -93,8 +94,8 @@ async function meet(server: ServerProcess, [disk, appendfsync, rule, first, late
 }
 
 /**
- * Sends a mixed pipeline to a full disk. Reads and pops must return their data, because popped elements exist nowhere else. A blocked
- * client gets its element, and a caching client gets its invalidation.
+ * Sends a mixed pipeline to a full disk. Reads and pops must return their data, because popped elements exist nowhere
+ * else. A blocked client gets its element, and a caching client gets its invalidation.
  */
 async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   const [writer, waiter, cache] = await Promise.all([server.connect(), server.connect(), server.connect(3)]);
@@ -141,14 +142,20 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
   for (const client of [writer, waiter, cache]) client.close();
 }
 
-/** On a busy machine a pipeline may take several turns, and from the second one the server knows that the disk has failed. */
+/**
+ * On a busy machine a pipeline may take several turns, and from the second one the server knows that the disk has
+ * failed.
+ */
 const ONE_TURN: Plant = {
   file: 'src/server/net/connection.ts',
   text: 'const BATCH_MS = 4;',
   replacement: 'const BATCH_MS = 10_000;',
 };
 
-/** While this file exists, the journal thread starts no group commit: it would meet the disk in the middle of the pipeline. */
+/**
+ * While this file exists, the journal thread starts no group commit: it would meet the disk in the middle of the
+ * pipeline.
+ */
 const NO_COMMITS = 'no-commits';
 const PAUSED_COMMITS: Plant = {
   file: 'src/storage/journal/committer.ts',

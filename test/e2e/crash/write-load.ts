@@ -1,6 +1,6 @@
 /**
- * These clients write one command at a time to a server that may reject them, reload or die. Afterwards each key must have its last
- * acknowledged value, or that of a later command that got no reply or UNSAVED.
+ * These clients write one command at a time to a server that may reject them, reload or die. Afterwards each key must
+ * have its last acknowledged value, or that of a later command that got no reply or UNSAVED.
  */
 
 import { ReplyError } from '../../support/reply-reader.ts';

@@ -63,7 +63,10 @@ function ruleSets(names: readonly string[], categories: readonly string[]): fc.A
   return fc.array(rule, { minLength: 1, maxLength: 10 });
 }
 
-/** Where an optional list of keys is empty, Redis does not check the other key: so PFMERGE without sources creates any key. */
+/**
+ * Where an optional list of keys is empty, Redis does not check the other key: so PFMERGE without sources creates any
+ * key.
+ */
 function isUncheckedByRedis([name, , second]: Words): boolean {
   return /^pfmerge$/i.test(name) ? second === undefined : /^z(union|inter|diff)store$/i.test(name) && second === '0';
 }

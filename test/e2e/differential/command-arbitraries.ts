@@ -1,6 +1,6 @@
 /**
- * Random commands over a few keys: the commands of strings, bitmaps, keys and expiry, with sensible, odd and wrong arguments.
- * Texts are latin1: every byte may occur.
+ * Random commands over a few keys: the commands of strings, bitmaps, keys and expiry, with sensible, odd and wrong
+ * arguments. Texts are latin1: every byte may occur.
  */
 import fc from 'fast-check';
 import {
@@ -207,7 +207,10 @@ const scanOptions = options(
   pair('TYPE', oneOf('string', 'STRING', 'list')),
 );
 
-/** Generates runs of up to `maxSteps` steps from `command`. Each of the `clients` clients tends to send several in a row. */
+/**
+ * Generates runs of up to `maxSteps` steps from `command`. Each of the `clients` clients tends to send several in a
+ * row.
+ */
 export function runs(
   maxSteps: number,
   clients: number,

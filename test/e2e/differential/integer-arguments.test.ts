@@ -1,6 +1,6 @@
 /**
- * Every integer or time argument in the command table gets values up to ±2^63, and the reply must match Redis. This needs a test because
- * JavaScript numbers hold only 53 bits.
+ * Every integer or time argument in the command table gets values up to ±2^63, and the reply must match Redis. This
+ * needs a test because JavaScript numbers hold only 53 bits.
  */
 import { afterAll, expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/features/list.ts';

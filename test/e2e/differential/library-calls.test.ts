@@ -1,6 +1,6 @@
 /**
- * Random commands give the same results through `server.db` and through a socket, and the results have the declared types. Each run is made
- * twice on one server whose clock stands still, so that even orders and times must be equal.
+ * Random commands give the same results through `server.db` and through a socket, and the results have the declared
+ * types. Each run is made twice on one server whose clock stands still, so that even orders and times must be equal.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -120,7 +120,10 @@ async function compare(setUp: Words[], calls: MethodCall[], choice: SeededChoice
   return calls.flatMap((call, i) => (forms[i].asBuffers ? [] : [[call, results[i]] as [MethodCall, unknown]]));
 }
 
-/** Returns a value as TypeScript. Only its shape matters, so long lists and the contents of numbers and Buffers are left out. */
+/**
+ * Returns a value as TypeScript. Only its shape matters, so long lists and the contents of numbers and Buffers are left
+ * out.
+ */
 function literal(value: unknown, isResult: boolean): string {
   if (typeof value === 'number') return '1';
   if (typeof value === 'bigint') return '1n';

@@ -36,7 +36,9 @@ function tableOf(key: LuaValue, value: LuaValue): LuaTable {
   return table;
 }
 
-/** Generates values whose tables have a fixed iteration order: lists, possibly with holes, and tables with one entry. */
+/**
+ * Generates values whose tables have a fixed iteration order: lists, possibly with holes, and tables with one entry.
+ */
 const ordered: Arbitrary<LuaValue> = fc.letrec<{ value: LuaValue }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'small', withCrossShrink: true },
@@ -47,7 +49,10 @@ const ordered: Arbitrary<LuaValue> = fc.letrec<{ value: LuaValue }>((tie) => ({
   ),
 })).value;
 
-/** Generates tables with several entries. None causes an error, because the first error would depend on the iteration order. */
+/**
+ * Generates tables with several entries. None causes an error, because the first error would depend on the iteration
+ * order.
+ */
 const unordered = fc
   .uniqueArray(fc.tuple(fc.oneof(text, fc.integer({ min: 1, max: 9 })), scalar), { selector: ([key]) => key })
   .map((entries) => {

@@ -46,7 +46,10 @@ export class LuaExpressions {
     return this.rightExpression(kind, depth);
   }
 
-  /** Generates a value that will be stored. Concatenated strings are truncated, also inside tables, so that they cannot keep growing. */
+  /**
+   * Generates a value that will be stored. Concatenated strings are truncated, also inside tables, so that they cannot
+   * keep growing.
+   */
   protected stored(kind: Kind, depth = 0): Code {
     const value = this.expression(kind, depth);
     return ['string', 'strings', 'record', 'any'].includes(kind) ? ['cut(', value, ')'] : value;

@@ -1,10 +1,10 @@
 /**
  * Templates of Lua 5.1 expressions, grouped by result type.
  *
- * `$number` stands for another expression of that kind. With `!` it is never replaced by one of a wrong kind, because the length of a table
- * with holes must not affect the result.
- * `numbers` and `strings` are lists without holes. A `record` has fields named by their kind: n and m numbers, s and t strings, l a list of
- * numbers, r a record. An `object` has a metatable.
+ * `$number` stands for another expression of that kind. With `!` it is never replaced by one of a wrong kind, because
+ * the length of a table with holes must not affect the result.
+ * `numbers` and `strings` are lists without holes. A `record` has fields named by their kind: n and m numbers, s and t
+ * strings, l a list of numbers, r a record. An `object` has a metatable.
  */
 export type Kind = 'number' | 'string' | 'boolean' | 'numbers' | 'strings' | 'record' | 'object' | 'any';
 

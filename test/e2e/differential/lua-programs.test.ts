@@ -1,6 +1,6 @@
 /**
- * Generated Lua programs behave the same on Redis and on the server under test: the same log lines, replies, error messages and resulting
- * data.
+ * Generated Lua programs behave the same on Redis and on the server under test: the same log lines, replies, error
+ * messages and resulting data.
  *
  *   PROPERTY_SEED=random LUA_PROGRAMS=100000 npx vitest run test/e2e/differential/lua-programs.test.ts
  */

@@ -1,4 +1,7 @@
-/** Generates Lua 5.1 programs for EVAL from a seed. They terminate, and never output addresses, times or the order of `pairs`. */
+/**
+ * Generates Lua 5.1 programs for EVAL from a seed. They terminate, and never output addresses, times or the order of
+ * `pairs`.
+ */
 import { Block, type Code } from './lua-code.ts';
 import { RESULTS } from './lua-grammar.ts';
 import { LuaStatements } from './lua-statements.ts';

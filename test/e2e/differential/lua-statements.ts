@@ -29,7 +29,9 @@ export class LuaStatements extends LuaExpressions {
     return this.choice.one(this.nesting < MAX_NESTING && this.choice.chance(0.4) ? nested : simple).call(this);
   }
 
-  /** Generates a body that starts with a tick. Shrinking keeps the tick, because smaller programs must terminate too. */
+  /**
+   * Generates a body that starts with a tick. Shrinking keeps the tick, because smaller programs must terminate too.
+   */
   protected functionBody(results: readonly Kind[], hasVarargs = true): Code {
     const { hasVarargs: before, loops } = this;
     this.hasVarargs = hasVarargs;

@@ -1,5 +1,6 @@
 /**
- * Random calls of Lua's string library and conversions between numbers and strings give the results and errors of Redis 7.2.
+ * Random calls of Lua's string library and conversions between numbers and strings give the results and errors of Redis
+ * 7.2.
  *
  *   PROPERTY_SEED=random LUA_RUNS=10000 npx vitest run test/e2e/differential/lua-strings.test.ts       a million calls
  */
@@ -15,8 +16,8 @@ const CALLS = 100;
 const PLACE = /^- 'user_script:\d+: /;
 
 /**
- * Returns true for known differences. If two shortest representations are equally close, Redis picks either and Skein picks the even one.
- * Also, glibc drops the zeros of %#g when rounding adds a digit.
+ * Returns true for known differences. If two shortest representations are equally close, Redis picks either and Skein
+ * picks the even one. Also, glibc drops the zeros of %#g when rounding adds a digit.
  */
 function isForgiven({ name, args }: Call, ours: string, theirs: string): boolean {
   if (name === 'format') return /#.*g/i.test(String(args[0])) && /1\.e\+/i.test(theirs);

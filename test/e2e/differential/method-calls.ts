@@ -1,6 +1,6 @@
 /**
- * Makes random calls of the typed methods of `server.db`, each together with the command that it must mean. The words come straight from the
- * command table, as the fuzzer's do, so they do not depend on the code that encodes the call.
+ * Makes random calls of the typed methods of `server.db`, each together with the command that it must mean. The words
+ * come straight from the command table, as the fuzzer's do, so they do not depend on the code that encodes the call.
  */
 import { isCount, isOpenBlock, nameInPair, type Signature } from '../../../src/embedded/db/signature.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';

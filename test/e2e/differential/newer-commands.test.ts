@@ -1,4 +1,7 @@
-/** Random commands that Redis 7.0 lacks get the replies of Redis 8.8 and Valkey 9.1. `DIFFERENTIAL_RUNS` sets the number of runs. */
+/**
+ * Random commands that Redis 7.0 lacks get the replies of Redis 8.8 and Valkey 9.1. `DIFFERENTIAL_RUNS` sets the number
+ * of runs.
+ */
 import fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { type ReferenceName, referenceServer, serverUnderTest } from '../../support/server-command.ts';

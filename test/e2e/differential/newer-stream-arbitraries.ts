@@ -1,9 +1,10 @@
 /**
- * Random commands on streams for a comparison with Redis 8.8: what 8.2 to 8.8 added, and the older commands that change the same data.
+ * Random commands on streams for a comparison with Redis 8.8: what 8.2 to 8.8 added, and the older commands that change
+ * the same data.
  *
- * The two servers do not share a clock, so idle thresholds are zero or very large. CLAIM has no COUNT, because the order of entries
- * delivered in the same millisecond is unspecified. Producer ids are used only on a stream whose last id is in the far future, so that `*`
- * gives the same id on both servers.
+ * The two servers do not share a clock, so idle thresholds are zero or very large. CLAIM has no COUNT, because the
+ * order of entries delivered in the same millisecond is unspecified. Producer ids are used only on a stream whose last
+ * id is in the far future, so that `*` gives the same id on both servers.
  */
 import fc from 'fast-check';
 import { maybe, oneOf, options, pair, type Row, type Words, word } from './arbitrary-parts.ts';

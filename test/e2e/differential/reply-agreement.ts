@@ -1,6 +1,6 @@
 /**
- * Compares the replies of two servers byte for byte, except where Redis guarantees less: unspecified order, random choices, and TTLs that
- * depend on when the command arrived.
+ * Compares the replies of two servers byte for byte, except where Redis guarantees less: unspecified order, random
+ * choices, and TTLs that depend on when the command arrived.
  */
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Words } from './arbitrary-parts.ts';
@@ -33,7 +33,10 @@ function sameTime(a: Reply, b: Reply, { perSecond, isRemaining }: TimeReply): bo
   return left >= 0 && right >= 0 && Math.abs(left - right) <= TOLERANCE_SECONDS * perSecond;
 }
 
-/** Returns true for intended differences from Redis 7.0.15: Skein does as later versions, or as docs/guide/differences.md says. `left` is the reply of Redis. */
+/**
+ * Returns true for intended differences from Redis 7.0.15: Skein does as later versions, or as
+ * docs/guide/differences.md says. `left` is the reply of Redis.
+ */
 function isListed(name: string, words: Words, left: Reply, right: Reply): boolean {
   // Valkey accepts a start without an end.
   if (name === 'bitcount' && words.length === 3 && typeof right === 'number') return left instanceof ReplyError;
@@ -107,8 +110,8 @@ function sameShape(left: Reply, right: Reply): boolean {
 }
 
 /**
- * Points at the same distance come in unspecified order, and with COUNT their selection is unspecified too. Redis uses an unstable sort,
- * which reorders seven or more of them.
+ * Points at the same distance come in unspecified order, and with COUNT their selection is unspecified too. Redis uses
+ * an unstable sort, which reorders seven or more of them.
  */
 function sameNearness(words: Words, left: Reply, right: Reply): boolean {
   if (!Array.isArray(left) || !Array.isArray(right) || left.length !== right.length || left.length === 0) return false;

@@ -1,6 +1,6 @@
 /**
- * Random set commands. There are few keys and members, so that sets overlap. Some members are long or numerous, so that all encodings
- * occur. Random removals take all members or none, because otherwise the two servers would diverge.
+ * Random set commands. There are few keys and members, so that sets overlap. Some members are long or numerous, so that
+ * all encodings occur. Random removals take all members or none, because otherwise the two servers would diverge.
  */
 import fc from 'fast-check';
 import { integer, key, maybe, oneOf, options, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';

@@ -1,6 +1,6 @@
 /**
- * Random SORTs of small lists, sets and sorted sets, with BY and GET patterns. No command depends on an order that Redis leaves unspecified
- * (equal text weights, or the internal order of sets).
+ * Random SORTs of small lists, sets and sorted sets, with BY and GET patterns. No command depends on an order that
+ * Redis leaves unspecified (equal text weights, or the internal order of sets).
  */
 import fc from 'fast-check';
 import { key, oneOf, options, type Part, pair, type Row, several, type Words, word } from './arbitrary-parts.ts';

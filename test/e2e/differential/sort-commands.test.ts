@@ -1,6 +1,7 @@
 /**
- * Random SORTs must get the same replies from Redis and from the server under test. They run apart from the other commands, because Redis
- * 7.0 rejects a numeric SORT after a command whose number overflowed a double (errno of strtod stays set).
+ * Random SORTs must get the same replies from Redis and from the server under test. They run apart from the other
+ * commands, because Redis 7.0 rejects a numeric SORT after a command whose number overflowed a double (errno of strtod
+ * stays set).
  */
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -1,7 +1,8 @@
 /**
- * Random sorted set commands. Scores are sums of a few powers of two, because Redis 7.0 prints all others with 17 digits. There are few
- * keys and members, so that sets overlap. Some members are long or numerous, so that both encodings occur. Lexicographic ranges mostly use
- * sets with equal scores, because the result is unspecified for others.
+ * Random sorted set commands. Scores are sums of a few powers of two, because Redis 7.0 prints all others with 17
+ * digits. There are few keys and members, so that sets overlap. Some members are long or numerous, so that both
+ * encodings occur. Lexicographic ranges mostly use sets with equal scores, because the result is unspecified for
+ * others.
  */
 import fc from 'fast-check';
 import {

@@ -1,6 +1,6 @@
 /**
- * Random commands that leave unusual states, for tests of code that stores or copies values. They use few keys of one or two types, streams
- * whose few ids are repeatedly added, deleted and trimmed, and hashes whose fields expire.
+ * Random commands that leave unusual states, for tests of code that stores or copies values. They use few keys of one
+ * or two types, streams whose few ids are repeatedly added, deleted and trimmed, and hashes whose fields expire.
  */
 import fc from 'fast-check';
 import { fromRows, maybe, oneOf, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';

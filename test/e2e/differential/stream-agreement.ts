@@ -1,6 +1,6 @@
 /**
- * Compares replies about consumer groups. It ignores times, which depend on when a command arrived. It also ignores consumers with no
- * pending entries, because Redis 7.2 creates a consumer even if its read returns nothing.
+ * Compares replies about consumer groups. It ignores times, which depend on when a command arrived. It also ignores
+ * consumers with no pending entries, because Redis 7.2 creates a consumer even if its read returns nothing.
  */
 import type { Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Words } from './arbitrary-parts.ts';
@@ -49,7 +49,10 @@ function comparable(reply: Reply): unknown {
 /** Redis 7.2 quotes the command name in this error, and names the expected id symbol. */
 const UNBALANCED = /^ERR Unbalanced /;
 
-/** When a millisecond has no sequence numbers left, XADD of Redis 7.0 gives one of these errors, depending on a stale errno. */
+/**
+ * When a millisecond has no sequence numbers left, XADD of Redis 7.0 gives one of these errors, depending on a stale
+ * errno.
+ */
 const USED_UP = /^ERR (Elements are too large|The ID specified in XADD is equal or smaller)/;
 
 /** Returns true if both errors are variants of the same stream error. */

@@ -1,6 +1,7 @@
 /**
- * Random commands on streams and their groups. Ids are explicit, because the two servers do not share a clock. `*` is used only when the
- * last id is in the far future, so that the next id is predictable. Idle thresholds are zero or very large.
+ * Random commands on streams and their groups. Ids are explicit, because the two servers do not share a clock. `*` is
+ * used only when the last id is in the far future, so that the next id is predictable. Idle thresholds are zero or very
+ * large.
  */
 import fc from 'fast-check';
 import {

@@ -1,4 +1,7 @@
-/** Plays one run of steps on two servers, the oracle and the server under test, and compares every reply and every key event. */
+/**
+ * Plays one run of steps on two servers, the oracle and the server under test, and compares every reply and every key
+ * event.
+ */
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
@@ -87,7 +90,9 @@ export class Twins {
     for (const side of [this.oracle, this.tested]) side.close();
   }
 
-  /** Plays the steps from an empty server; throws at the first reply that differs, and at differing contents at the end. */
+  /**
+   * Plays the steps from an empty server; throws at the first reply that differs, and at differing contents at the end.
+   */
   async play(steps: readonly Step[]): Promise<void> {
     await Promise.all([this.oracle.clear(), this.tested.clear()]);
     for (let i = 0; i < steps.length; ) {

@@ -11,7 +11,10 @@ export type Mode = 'plain' | 'transaction' | 'script';
 const STAR = 42;
 /** Scripts in Redis 7.0 may not call blocking commands. */
 const WAITS = /^b[lrz]/i;
-/** These events are ignored: expiry timing varies, and Redis 7.2 creates a consumer at once, while 7.0 waits for a delivery. */
+/**
+ * These events are ignored: expiry timing varies, and Redis 7.2 creates a consumer at once, while 7.0 waits for a
+ * delivery.
+ */
 const OPEN_EVENTS = /:(expired|xgroup-createconsumer)$/;
 
 export class Side {

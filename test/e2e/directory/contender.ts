@@ -1,6 +1,6 @@
 /**
- * A process of directory-race.test.ts. Its arguments are the library, the directory, the log and its own name. Each input makes it try to
- * start a server. Once it has one, it counts, and appends each acknowledged number to the log.
+ * A process of directory-race.test.ts. Its arguments are the library, the directory, the log and its own name. Each
+ * input makes it try to start a server. Once it has one, it counts, and appends each acknowledged number to the log.
  */
 import { appendFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

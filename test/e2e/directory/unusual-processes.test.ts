@@ -1,4 +1,6 @@
-/** The library in a process that is not a plain one: it starts or says why not, and its address leads to its own data. */
+/**
+ * The library in a process that is not a plain one: it starts or says why not, and its address leads to its own data.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -8,7 +10,10 @@ import { RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
 import { canUnshare, newDirectory, OWN_NETWORK } from './surroundings.ts';
 
-/** Runs a program in which `createServer` and the empty directory `dir` are defined. Returns the lines that it prints, sorted. */
+/**
+ * Runs a program in which `createServer` and the empty directory `dir` are defined. Returns the lines that it prints,
+ * sorted.
+ */
 async function linesOf(code: string, [program, ...args]: string[] = [process.execPath]): Promise<string[]> {
   const path = join(newDirectory(), 'program.cjs');
   const [library, dir] = [await bundleLibrary(), newDirectory()].map((text) => JSON.stringify(text));

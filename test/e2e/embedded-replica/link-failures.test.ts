@@ -1,4 +1,7 @@
-/** An embedded replica whose link or master fails: what reads show, what becomes of writes, and the bounds on what waits. */
+/**
+ * An embedded replica whose link or master fails: what reads show, what becomes of writes, and the bounds on what
+ * waits.
+ */
 import { randomBytes } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';

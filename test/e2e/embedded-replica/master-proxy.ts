@@ -1,4 +1,7 @@
-/** An address in front of a master. It can withhold bytes from the replica's link or from clients, cut them, and lead to another server. */
+/**
+ * An address in front of a master. It can withhold bytes from the replica's link or from clients, cut them, and lead to
+ * another server.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 

@@ -1,6 +1,6 @@
 /**
- * Checks that the races of blocked clients detect real faults. Each planted fault must be found within a bounded number of rounds, and the
- * same delay without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
+ * Checks that the races of blocked clients detect real faults. Each planted fault must be found within a bounded number
+ * of rounds, and the same delay without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';

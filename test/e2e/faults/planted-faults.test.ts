@@ -1,6 +1,6 @@
 /**
- * Checks that the checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and the same delays
- * without the fault must pass. FAULT_ROUNDS=200 gives the faults and the controls more rounds.
+ * Checks that the checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and
+ * the same delays without the fault must pass. FAULT_ROUNDS=200 gives the faults and the controls more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant, planted } from '../../support/planted-server.ts';

@@ -1,4 +1,7 @@
-/** Each fault breaks one rule of Raft in the product's source, and a transcript, a story or the simulation must notice it. */
+/**
+ * Each fault breaks one rule of Raft in the product's source, and a transcript, a story or the simulation must notice
+ * it.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';

@@ -1,4 +1,7 @@
-/** A retiring worker must not exit while a connection or a command is in flight. Plants delay both to make this deterministic. */
+/**
+ * A retiring worker must not exit while a connection or a command is in flight. Plants delay both to make this
+ * deterministic.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -32,7 +35,9 @@ const START_FAILS: Plant = {
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** Retires worker 1 with a connection on its way, worker 2 with a forwarded command, and worker 3, which is asked last. */
+/**
+ * Retires worker 1 with a connection on its way, worker 2 with a forwarded command, and worker 3, which is asked last.
+ */
 async function retire(plants: Plant[]) {
   const skeinOptions = { workers: 1, shards: 1, 'cross-shard': 'ring', 'enable-debug-command': 'yes' };
   const server = await servers.start({ ...planted([...HELD_BACK, ...plants]), skeinOptions });

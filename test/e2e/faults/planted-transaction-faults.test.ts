@@ -1,6 +1,6 @@
 /**
- * Checks that the transaction checkers detect real faults. Each planted fault must be found within a bounded number of rounds, and the same
- * delays without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
+ * Checks that the transaction checkers detect real faults. Each planted fault must be found within a bounded number of
+ * rounds, and the same delays without the fault must pass. FAULT_ROUNDS=200 allows more rounds.
  */
 import { afterEach, expect, test } from 'vitest';
 import { busy, type Plant } from '../../support/planted-server.ts';
@@ -41,7 +41,10 @@ const WATCHES_NOT_MARKED: Plant[] = [
     replacement: '',
   },
 ];
-/** The delay is long enough for a machine whose threads share one core: with 60 µs none of 60 rounds found the fault there. */
+/**
+ * The delay is long enough for a machine whose threads share one core: with 60 µs none of 60 rounds found the fault
+ * there.
+ */
 const WATCHES_READ_TOO_EARLY: Plant[] = [
   {
     file: TRANSACTIONS,

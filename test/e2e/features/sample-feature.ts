@@ -1,4 +1,7 @@
-/** A feature that lives outside src. It adds a type, two commands, an ACL category, a setting, a periodic task and a section of INFO. */
+/**
+ * A feature that lives outside src. It adds a type, two commands, an ACL category, a setting, a periodic task and a
+ * section of INFO.
+ */
 import { integer as integerSetting } from '../../../src/config/setting.ts';
 import type { CommandContext } from '../../../src/engine/api/command-context.ts';
 import { longArgument } from '../../../src/engine/api/integer-arguments.ts';

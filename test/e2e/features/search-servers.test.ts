@@ -1,4 +1,7 @@
-/** Indexes follow the data of real servers: through restarts, replicas and changes of leader, and while other clients write. */
+/**
+ * Indexes follow the data of real servers: through restarts, replicas and changes of leader, and while other clients
+ * write.
+ */
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
@@ -33,7 +36,9 @@ function untilShown(client: RespClient, pattern: RegExp): Promise<void> {
   return waitUntil(`INFO shows ${pattern}`, async () => pattern.test(String(await client.must('INFO', 'all'))));
 }
 
-/** Returns when the short expiry times of the changes have passed, so that the scan and the queries see the same data. */
+/**
+ * Returns when the short expiry times of the changes have passed, so that the scan and the queries see the same data.
+ */
 async function change(client: RespClient, isJson: boolean): Promise<void> {
   const commands = Array.from({ length: 400 }, () => randomChange(random, isJson));
   await client.pipeline(commands.filter(([name]) => name !== 'SWAPDB'));

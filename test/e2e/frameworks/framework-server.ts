@@ -4,8 +4,9 @@ import { afterAll, afterEach, beforeEach, expect, vi } from 'vitest';
 import { builtLibrary } from '../../support/built-library.ts';
 
 /**
- * Starts a server, and connects the version of node-redis that all these frameworks use. Each test begins without keys and indexes.
- * The frameworks catch many errors and go on, so a test fails if one is printed or if the server has refused a query.
+ * Starts a server, and connects the version of node-redis that all these frameworks use. Each test begins without keys
+ * and indexes. The frameworks catch many errors and go on, so a test fails if one is printed or if the server has
+ * refused a query.
  */
 export async function frameworkServer() {
   const { createServer } = await builtLibrary();

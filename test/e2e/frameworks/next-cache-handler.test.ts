@@ -1,6 +1,6 @@
 /**
- * @neshca/cache-handler with its handler for Redis Stack, called as Next.js calls it. Next.js itself is not installed: these parts do not
- * import it, so package.json overrides that peer with a small package.
+ * @neshca/cache-handler with its handler for Redis Stack, called as Next.js calls it. Next.js itself is not installed:
+ * these parts do not import it, so package.json overrides that peer with a small package.
  */
 import { registerHooks } from 'node:module';
 import { CacheHandler } from '@neshca/cache-handler';

@@ -79,7 +79,8 @@ describe.each(ADAPTERS)('$name', ({ make }) => {
       const counts = await Promise.all(nodes.map((node) => node.of('/').adapter.serverCount()));
       return counts.every((count) => count === COUNT);
     });
-    // Until it has got a first entry, the streams adapter reads from `$`, and so misses what is added between two of its reads.
+    // Until it has got a first entry, the streams adapter reads from `$`, and so misses what is added between two of
+    // its reads.
     const greeted = new Set<number>();
     for (const [i, client] of clients.entries())
       client.on('greeting', (from: number) => from !== Math.floor(i / 2) && greeted.add(i));

@@ -1,6 +1,7 @@
 /**
- * The values that the fuzzer gives to arguments. Each kind has ordinary values, with which commands succeed, and extreme ones: the limits
- * of 32, 48, 53 and 64 bits, and unusual spellings. An argument whose name is not listed here gets the values of its type.
+ * The values that the fuzzer gives to arguments. Each kind has ordinary values, with which commands succeed, and
+ * extreme ones: the limits of 32, 48, 53 and 64 bits, and unusual spellings. An argument whose name is not listed here
+ * gets the values of its type.
  */
 import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
 import type { SeededChoice } from '../differential/seeded-choice.ts';

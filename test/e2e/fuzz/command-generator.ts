@@ -1,4 +1,7 @@
-/** Makes command lines from the argument descriptions of the command table, so a new command is fuzzed without an edit here. */
+/**
+ * Makes command lines from the argument descriptions of the command table, so a new command is fuzzed without an edit
+ * here.
+ */
 
 import type { Command } from '../../../src/engine/api/command.ts';
 import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
@@ -30,8 +33,8 @@ function argumentCount(list: readonly CommandDocArgument[] = []): number {
 }
 
 /**
- * A command with more arguments has more forms, so it is drawn more often. So is one that moves data between keys or databases, because
- * each side has its own shard and rules. Commands without keys, which flush, stay rare.
+ * A command with more arguments has more forms, so it is drawn more often. So is one that moves data between keys or
+ * databases, because each side has its own shard and rules. Commands without keys, which flush, stay rare.
  */
 function weightOf({ spec }: Command): number {
   if (spec.keys.length === 0) return 1;
@@ -138,7 +141,10 @@ export class CommandGenerator {
     return this.keyOf(choice.chance(0.05) ? choice.one(this.types) : type);
   }
 
-  /** Some payloads have a changed byte and a correct checksum: what RESTORE accepts of them must be saved and loaded, too. */
+  /**
+   * Some payloads have a changed byte and a correct checksum: what RESTORE accepts of them must be saved and loaded,
+   * too.
+   */
   private payload({ extremeShare }: LineContext): string {
     const { choice } = this;
     const payload = choice.one(this.payloads.values);

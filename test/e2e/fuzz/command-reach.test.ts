@@ -1,4 +1,7 @@
-/** A command that only ever gets errors is not fuzzed. If a new one fails here, give its arguments values in argument-values.ts. */
+/**
+ * A command that only ever gets errors is not fuzzed. If a new one fails here, give its arguments values in
+ * argument-values.ts.
+ */
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { seedOf } from '../../support/property-seed.ts';

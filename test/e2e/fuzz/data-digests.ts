@@ -1,6 +1,6 @@
 /**
- * Reads and compares all data of a server. DEBUG DIGEST alone is not enough: it leaves out expiry times, consumer groups and the counters of
- * streams, and it cannot skip keys that are not journalled or that expire meanwhile.
+ * Reads and compares all data of a server. DEBUG DIGEST alone is not enough: it leaves out expiry times, consumer
+ * groups and the counters of streams, and it cannot skip keys that are not journalled or that expire meanwhile.
  */
 import { inspect } from 'node:util';
 import type { Reply } from '../../support/reply-reader.ts';
@@ -21,7 +21,10 @@ export interface Difference {
   readonly text: string;
 }
 
-/** These fields of XINFO STREAM describe the memory layout, client activity, or ids that expire by each server's own clock. */
+/**
+ * These fields of XINFO STREAM describe the memory layout, client activity, or ids that expire by each server's own
+ * clock.
+ */
 const LOCAL_STREAM_FIELDS = /^(radix-tree-.*|seen-time|active-time|entries|[pi]ids-.*)$/;
 const ABSENT = -2;
 
@@ -50,7 +53,10 @@ export async function readData(client: RespClient, databases: number): Promise<D
   return items;
 }
 
-/** Returns the definitions of all search indexes. FT.INFO waits until an index has read all keys, so the fuzzer's values get there. */
+/**
+ * Returns the definitions of all search indexes. FT.INFO waits until an index has read all keys, so the fuzzer's values
+ * get there.
+ */
 async function readIndexes(client: RespClient): Promise<string> {
   await client.must('SELECT', 0);
   const definitions: unknown[] = [];
@@ -98,7 +104,10 @@ async function readFields(client: RespClient, key: string): Promise<Reply[][]> {
   return fields.map((field, i) => [...field, expiries[i]]).filter(([, , expiry]) => expiry !== ABSENT);
 }
 
-/** Compares two data sets. Call it after both were read, because an item that has expired by now may be missing on either side. */
+/**
+ * Compares two data sets. Call it after both were read, because an item that has expired by now may be missing on
+ * either side.
+ */
 export function differencesOf(expected: DataItems, found: DataItems): Difference[] {
   const nowMs = Date.now();
   const differences: Difference[] = [];

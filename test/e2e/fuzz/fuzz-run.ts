@@ -1,6 +1,7 @@
 /**
- * One run of the fuzzer: servers with random settings, and rounds of random commands. The data is compared after each round, because later
- * writes would hide a difference. The seed decides settings and commands; the clock and the choices of the server (SPOP) still vary.
+ * One run of the fuzzer: servers with random settings, and rounds of random commands. The data is compared after each
+ * round, because later writes would hide a difference. The seed decides settings and commands; the clock and the
+ * choices of the server (SPOP) still vary.
  */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -37,7 +38,10 @@ class DataDiffers extends Error {
   keys: string[] = [];
 }
 
-/** Runs the fuzzer and returns the number of commands sent. Throws an error that says how to repeat the run and what led to the failure. */
+/**
+ * Runs the fuzzer and returns the number of commands sent. Throws an error that says how to repeat the run and what led
+ * to the failure.
+ */
 export async function fuzz(options: FuzzOptions): Promise<number> {
   const run = new FuzzRun(options);
   try {
@@ -182,7 +186,10 @@ class FuzzRun {
     }
   }
 
-  /** Shows the commands of the last round that name a key that differs, or else the logs. The whole transcript goes to a file. */
+  /**
+   * Shows the commands of the last round that name a key that differs, or else the logs. The whole transcript goes to a
+   * file.
+   */
   report(error: Error): string {
     const { oracle, seed } = this.options;
     const file = join(mkdtempSync(join(tmpdir(), 'skein-fuzz-')), 'transcript.jsonl');

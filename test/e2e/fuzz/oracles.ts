@@ -1,4 +1,7 @@
-/** The three readers of records that the fuzzer compares with the server that ran the commands: a restart, a replica and Raft followers. */
+/**
+ * The three readers of records that the fuzzer compares with the server that ran the commands: a restart, a replica and
+ * Raft followers.
+ */
 
 import { freePort } from '../../support/free-port.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -76,7 +79,9 @@ const JOURNAL_MODES = {
   'feed-backlog-size': ['0', '1mb'],
 };
 
-/** The copy is the server itself after it has loaded its journals again. In some runs it is the only node of a cluster. */
+/**
+ * The copy is the server itself after it has loaded its journals again. In some runs it is the only node of a cluster.
+ */
 class RestartOracle extends Oracle {
   private readonly servers = new ServerGroup();
 
@@ -199,7 +204,10 @@ class ReplicaOracle extends Oracle {
   }
 }
 
-/** The copies are the followers of a group of three. The leader changes, and members restart from their snapshots and logs. */
+/**
+ * The copies are the followers of a group of three. The leader changes, and members restart from their snapshots and
+ * logs.
+ */
 class RaftOracle extends Oracle {
   private readonly group = new RaftGroup();
 
@@ -209,7 +217,8 @@ class RaftOracle extends Oracle {
 
   async start(): Promise<void> {
     const { group, program } = this;
-    // The timeout is long because an unplanned election would drop the keys without durability in the middle of a round.
+    // The timeout is long because an unplanned election would drop the keys without durability in the middle of a
+    // round.
     const timeouts = { 'raft-election-timeout': '20000', 'raft-wait': '45000' };
     Object.assign(this.settings, timeouts, drawSettings(this.choice, { 'raft-snapshot-after': ['64mb', '256kb'] }));
     const options = asOptions(this.settings);

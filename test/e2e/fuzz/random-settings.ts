@@ -23,7 +23,8 @@ const AT_START: Alternatives = {
   shards: ['1', '2', '4'],
   workers: ['1', '2'],
   'durability-rule': DURABILITY_RULES,
-  // Each round overrides these limits on the primary, so they only reach the readers of records, which must ignore them.
+  // Each round overrides these limits on the primary, so they only reach the readers of records, which must ignore
+  // them.
   maxmemory: ['0', '1'],
   'memory-rule': ['', '* 1 noeviction'],
 };
@@ -46,7 +47,8 @@ const PER_ROUND: Alternatives = {
 };
 
 /**
- * These are set at the end of a round. Otherwise eviction, and the histories of expiring keys, would change the data during the comparison.
+ * These are set at the end of a round. Otherwise eviction, and the histories of expiring keys, would change the data
+ * during the comparison.
  */
 export const END_OF_ROUND: Settings = { maxmemory: '0', 'memory-rule': '', 'history-rule': '' };
 

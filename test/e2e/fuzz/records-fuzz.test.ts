@@ -1,5 +1,6 @@
 /**
- * A server's records must match what it executed: after random commands, a restart, a replica and Raft followers must have its data.
+ * A server's records must match what it executed: after random commands, a restart, a replica and Raft followers must
+ * have its data.
  *
  *   FUZZ_SECONDS=1200 npm run test:long -- fuzz -t restart        or replica, or raft
  */

@@ -85,7 +85,10 @@ export class RoundSteps {
     return ['EVAL', RUN_COMMANDS, String(keys.length), ...keys, ...encoded, ...(choice.chance(0.1) ? ['0'] : [])];
   }
 
-  /** Usually the first key is emptied before the command and filled after it, so that the client waits and is then served. */
+  /**
+   * Usually the first key is emptied before the command and filled after it, so that the client waits and is then
+   * served.
+   */
   private blocked(words: Words): Step[] {
     const step: Step = { commands: [['SELECT', this.db], words], blocks: true };
     const key = words.find(typeOfKey);

@@ -1,4 +1,6 @@
-/** All that an operator sees of one server's health: /readyz, the dashboard, and the alert rules on its real metrics. */
+/**
+ * All that an operator sees of one server's health: /readyz, the dashboard, and the alert rules on its real metrics.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -35,7 +37,10 @@ function ask(address: string, path: string): Promise<string> {
     .catch(String);
 }
 
-/** Waits until /readyz, the banner and the metrics all name `reason`, or all say that the server is ready. Returns those metrics. */
+/**
+ * Waits until /readyz, the banner and the metrics all name `reason`, or all say that the server is ready. Returns those
+ * metrics.
+ */
 export async function untilHealth(page: Page, reason: string | null): Promise<Scrape> {
   const wanted = reason === null ? /^200\n/ : new RegExp(`^503\n(.*\n)*${reason}: `);
   await expect.poll(() => ask(page.url(), '/readyz'), { timeout: TIMEOUT_MS, interval: POLL_MS }).toMatch(wanted);
@@ -57,7 +62,9 @@ export function reasonsIn(scrape: Scrape): string[] {
   });
 }
 
-/** Gives promtool all series of three scrapes, one after the other. `alert` must fire during the second, and only then. */
+/**
+ * Gives promtool all series of three scrapes, one after the other. `alert` must fire during the second, and only then.
+ */
 export async function expectAlert(alert: string, ...scrapes: [before: Scrape, broken: Scrape, after: Scrape]) {
   const held = (value?: string) => (value === undefined ? `stale _x${MINUTES - 1}` : `${value}x${MINUTES - 1}`);
   const series = [...new Set(scrapes.flatMap((scrape) => [...scrape.keys()]))];

@@ -1,5 +1,6 @@
 /**
- * A third-party web page, opened in a real browser on the machine of a server without a password, must not run commands or read data.
+ * A third-party web page, opened in a real browser on the machine of a server without a password, must not run commands
+ * or read data.
  */
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';

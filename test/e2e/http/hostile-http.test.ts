@@ -1,4 +1,7 @@
-/** Malformed, huge and slow requests get a clear response or none, and harm no other client. All clients share one worker. */
+/**
+ * Malformed, huge and slow requests get a clear response or none, and harm no other client. All clients share one
+ * worker.
+ */
 import http from 'node:http';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';

@@ -114,7 +114,10 @@ describe('metrics', () => {
   });
 });
 
-/** These metrics describe the exporter itself, or features that Skein does not have. Debian's exporter also misreads INFO keysizes. */
+/**
+ * These metrics describe the exporter itself, or features that Skein does not have. Debian's exporter also misreads
+ * INFO keysizes.
+ */
 const OF_EXPORTER = /^redis_(db\d+_distrib_|exporter_|target_|last_key_groups_|db_keys_cached|config_io_threads)/;
 
 test.skipIf(!isInstalled(EXPORTER))('metric types and labels match those of the real exporter', async () => {

@@ -1,4 +1,7 @@
-/** A data set keeps its slot-to-shard map with and without cluster mode. A cluster node wrote format-2; never regenerate it. */
+/**
+ * A data set keeps its slot-to-shard map with and without cluster mode. A cluster node wrote format-2; never regenerate
+ * it.
+ */
 import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** The servers and the data of the tests that move in and out, and a judge of equal data that shares no code with `skein migrate`. */
+/**
+ * The servers and the data of the tests that move in and out, and a judge of equal data that shares no code with
+ * `skein migrate`.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import { expect, onTestFinished } from 'vitest';
@@ -92,8 +95,8 @@ export async function fillForMove(server: ServerProcess, keys: number, hasFieldE
 }
 
 /**
- * Sums up the keys in KEYS with their values, expiry times, groups and pending entries. DEBUG DIGEST lacks the last three, and differs between
- * the servers for scores and for fields that expire.
+ * Sums up the keys in KEYS with their values, expiry times, groups and pending entries. DEBUG DIGEST lacks the last
+ * three, and differs between the servers for scores and for fields that expire.
  */
 const SUM_OF_KEYS = `local function hash(text) return tonumber(redis.sha1hex(text):sub(1, 8), 16) end
 local function flat(value)
@@ -127,7 +130,10 @@ for _, key in ipairs(KEYS) do
 end
 return sum`;
 
-/** Returns the functions, and the number and the sum of the keys in each database that the tests use. No client may write meanwhile. */
+/**
+ * Returns the functions, and the number and the sum of the keys in each database that the tests use. No client may
+ * write meanwhile.
+ */
 export async function stateOf(server: ServerProcess, hasFieldExpiry: boolean): Promise<unknown[]> {
   const client = await server.connect();
   const state: unknown[] = [await client.must('FUNCTION', 'LIST', 'WITHCODE')];

@@ -1,6 +1,7 @@
 /**
- * `skein migrate` into Skein and back, while a client writes. Each move is killed and repeated. Then the target must have every acknowledged
- * write, and the same data as the source. MIGRATE_KEYS chooses the long form: that many keys, all peers, and a kill during the pause.
+ * `skein migrate` into Skein and back, while a client writes. Each move is killed and repeated. Then the target must
+ * have every acknowledged write, and the same data as the source. MIGRATE_KEYS chooses the long form: that many keys,
+ * all peers, and a kill during the pause.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

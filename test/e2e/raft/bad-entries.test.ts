@@ -1,6 +1,6 @@
 /**
- * Tests members that cannot apply a log entry: the leader repairs them, or the operator creates a new group. The simulation covers the
- * races.
+ * Tests members that cannot apply a log entry: the leader repairs them, or the operator creates a new group. The
+ * simulation covers the races.
  */
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** A leader loses its followers while it holds back every kind of output. They then elect a new leader, which the old one must follow. */
+/**
+ * A leader loses its followers while it holds back every kind of output. They then elect a new leader, which the old
+ * one must follow.
+ */
 import { expect } from 'vitest';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
@@ -6,7 +9,10 @@ import type { ServerProcess, StartOptions } from '../../support/server-process.t
 import { ask, type RaftGroup, raftInfo } from './raft-group.ts';
 import { dataOf } from './same-data.ts';
 
-/** On a slow machine the leader may step down before the commands arrive. Then the run is repeated with a longer timeout. */
+/**
+ * On a slow machine the leader may step down before the commands arrive. Then the run is repeated with a longer
+ * timeout.
+ */
 const ELECTION_TIMEOUTS_MS = [1000, 4000, 8000];
 const LIBRARY = "#!lua name=lost\nredis.register_function('lost', function() return 1 end)";
 

@@ -1,4 +1,7 @@
-/** Backups, replicas and the change feed of a group, at its leader and through its followers. The tests share one group, and the last one splits it. */
+/**
+ * Backups, replicas and the change feed of a group, at its leader and through its followers. The tests share one group,
+ * and the last one splits it.
+ */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';

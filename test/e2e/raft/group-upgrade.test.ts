@@ -1,4 +1,7 @@
-/** A rolling upgrade. The earlier program is this one with a lower version, or the `src/main.ts` that EARLIER_SKEIN names. */
+/**
+ * A rolling upgrade. The earlier program is this one with a lower version, or the `src/main.ts` that EARLIER_SKEIN
+ * names.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';

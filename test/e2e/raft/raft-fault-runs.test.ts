@@ -1,6 +1,6 @@
 /**
- * Two short fault runs (test/e2e/raft/fault-runs), and planted faults that such runs must detect. A slow machine only makes a run longer,
- * because a run needs a number of operations, not a rate.
+ * Two short fault runs (test/e2e/raft/fault-runs), and planted faults that such runs must detect. A slow machine only
+ * makes a run longer, because a run needs a number of operations, not a rate.
  *
  *   npm run raft:plants        all planted faults
  */
@@ -99,7 +99,9 @@ const OPERATOR_CHECKS: [name: string, failure: RegExp, kind: string, ...Plant[]]
 const smallPlan = (seed: number): RunPlan => ({ ...planOf(seed, 10), members: 3, machines: 4, electionMs: 600 });
 const reportOf = (result: RunResult): string => ('failure' in result ? `${result.failure}\n${result.logs}` : '');
 
-/** Fills the compile cache. Only a server that exits cleanly saves its compiled code, and the runs kill their servers. */
+/**
+ * Fills the compile cache. Only a server that exits cleanly saves its compiled code, and the runs kill their servers.
+ */
 async function compileSources(): Promise<void> {
   const start = { command: SKEIN_FROM_SOURCE, env: { NODE_COMPILE_CACHE: PLANTED_CODE_CACHE } };
   const node = await new RaftGroup().add({}, start);

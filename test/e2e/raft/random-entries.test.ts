@@ -1,6 +1,7 @@
 /**
- * All nodes have the same data after random commands of all types, while leaders change, nodes restart, the log is compacted and connections
- * move. The data is compared after every step, because later writes and flushes would hide a difference.
+ * All nodes have the same data after random commands of all types, while leaders change, nodes restart, the log is
+ * compacted and connections move. The data is compared after every step, because later writes and flushes would hide a
+ * difference.
  *
  *   npm run test:long -- raft-random        many more commands
  */

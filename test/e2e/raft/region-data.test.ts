@@ -1,4 +1,7 @@
-/** Tests a member's data path beyond plain commands: leader transfers and snapshots under load, eviction, WAIT and client caches. */
+/**
+ * Tests a member's data path beyond plain commands: leader transfers and snapshots under load, eviction, WAIT and
+ * client caches.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { defragment, writeSparseKeys } from '../../support/sparse-keys.ts';

@@ -11,7 +11,10 @@ import type { ServerProcess } from '../../support/server-process.ts';
 import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
 
-/** ACL commands act on one member here. That makes lasting what otherwise holds during an upgrade or while a member lags: their users differ. */
+/**
+ * ACL commands act on one member here. That makes lasting what otherwise holds during an upgrade or while a member
+ * lags: their users differ.
+ */
 const OWN_USERS = planted([
   { file: 'src/features/raft/raft-worker.ts', text: 'worker.server.userKeeper = {', replacement: 'void {' },
 ]);

@@ -1,4 +1,7 @@
-/** Client libraries write while leadership is transferred and the leader is killed. They must continue, and lose no acknowledged write. */
+/**
+ * Client libraries write while leadership is transferred and the leader is killed. They must continue, and lose no
+ * acknowledged write.
+ */
 import { Queue, Worker } from 'bullmq';
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster, createSentinel } from 'redis';

@@ -1,6 +1,7 @@
 /**
- * Clients push unique numbers onto one list while leaders are cut off, killed and moved. Only committed pushes stay in the list. So whatever
- * a replica or a reader of the feed has ever seen at a place of the list must be there in the end.
+ * Clients push unique numbers onto one list while leaders are cut off, killed and moved. Only committed pushes stay in
+ * the list. So whatever a replica or a reader of the feed has ever seen at a place of the list must be there in the
+ * end.
  */
 import { expect } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -32,7 +33,9 @@ class StreamLoad {
     this.group = group;
   }
 
-  /** Repeats `step` at the members in turn. A member may end at any time, so errors of connections only end the step. */
+  /**
+   * Repeats `step` at the members in turn. A member may end at any time, so errors of connections only end the step.
+   */
   repeat(step: (member: ServerProcess) => Promise<void>): Promise<void> {
     const isDone = async (): Promise<boolean> => {
       const { running } = this.group;

@@ -1,4 +1,6 @@
-/** A replica that cannot apply a write from its master stops and reports the error. A scripted master sends the bytes. */
+/**
+ * A replica that cannot apply a write from its master stops and reports the error. A scripted master sends the bytes.
+ */
 import { readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';

@@ -1,4 +1,7 @@
-/** Which dialect each peer gets, and what happens to data that it cannot take. peer-matrix.test.ts compares the data itself. */
+/**
+ * Which dialect each peer gets, and what happens to data that it cannot take. peer-matrix.test.ts compares the data
+ * itself.
+ */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { isInstalled, referenceServer, type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';

@@ -1,4 +1,7 @@
-/** Tests master failures that are easy to miss: one stuck worker, a restart without the last writes, and a kill right after a promotion. */
+/**
+ * Tests master failures that are easy to miss: one stuck worker, a restart without the last writes, and a kill right
+ * after a promotion.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { infoNumber } from '../../../bench/support/compare-servers.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -76,7 +79,8 @@ describeWith(['redis-server'], 'a master', () => {
       await replica.must('REPLICAOF', '127.0.0.1', again.port);
       await eventually('equal digests', () => haveSameDigest(admin, replica));
       expect(await replica.call('MGET', 'kept', 'lost')).toEqual(['1', null]);
-      // The first replica was ahead of the master. This write makes the second replica's offset exist in the new stream.
+      // The first replica was ahead of the master. This write makes the second replica's offset exist in the new
+      // stream.
       await admin.must('SET', 'new', 'x'.repeat(1000));
     }
     expect(await infoNumber(again, 'sync_partial_ok')).toBe(0);

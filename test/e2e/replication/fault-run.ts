@@ -1,7 +1,7 @@
 /**
- * In one run, clients write, a fault occurs and is repaired, and more clients write. Then both servers must have the same digest. If the
- * master is unchanged, no write that it acknowledged may be lost. If the replica was promoted, no write that the replica acknowledged may
- * be lost.
+ * In one run, clients write, a fault occurs and is repaired, and more clients write. Then both servers must have the
+ * same digest. If the master is unchanged, no write that it acknowledged may be lost. If the replica was promoted, no
+ * write that the replica acknowledged may be lost.
  */
 import { waitUntil } from '../../support/wait-until.ts';
 import { eventually, haveSameDigest, TIMEOUT_MS } from './info-waits.ts';
@@ -43,7 +43,10 @@ export function moreWrites(writers: readonly UniqueWriter[], count: number): Pro
   return eventually('writes go on', () => writers.every(({ answered }, at) => answered >= goals[at]));
 }
 
-/** Throws unless the server has a past state of the master with all guaranteed writes. Returns how many acknowledged writes it lacks. */
+/**
+ * Throws unless the server has a past state of the master with all guaranteed writes. Returns how many acknowledged
+ * writes it lacks.
+ */
 export async function checkData(
   { admin }: Member,
   writers: readonly UniqueWriter[],

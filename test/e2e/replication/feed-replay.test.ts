@@ -1,5 +1,6 @@
 /**
- * A server that replays the feed ends up with the master's data, even while the reader switches connections and servers.
+ * A server that replays the feed ends up with the master's data, even while the reader switches connections and
+ * servers.
  *
  *   FEED_RUNS=500 PROPERTY_SEED=random npx vitest run test/e2e/replication/feed-replay --testTimeout=3600000        longer, with other commands
  */

@@ -1,4 +1,7 @@
-/** A link that can stop forwarding the master's bytes at an exact offset, so a short sync phase lasts until the test ends it. */
+/**
+ * A link that can stop forwarding the master's bytes at an exact offset, so a short sync phase lasts until the test
+ * ends it.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import type { StartOptions } from '../../support/server-process.ts';

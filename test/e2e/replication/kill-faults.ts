@@ -9,7 +9,8 @@ type Pair = ServerPair<HoldingRelay>;
 
 const LINK_UP = /master_link_status:up/;
 /**
- * The delay per key in each attempt, in microseconds. The relay cannot prolong saving and loading, so a busy machine may miss these phases.
+ * The delay per key in each attempt, in microseconds. The relay cannot prolong saving and loading, so a busy machine
+ * may miss these phases.
  */
 const DELAYS = [1000, 4000, 16_000];
 const NO_DELAYS = { 'rdb-key-save-delay': 0, 'key-load-delay': 0, 'repl-diskless-sync-delay': 0 };

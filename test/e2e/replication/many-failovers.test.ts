@@ -1,5 +1,6 @@
 /**
- * Two Skein servers pass the master role back and forth while clients write. No write is lost or duplicated, and no full sync is needed.
+ * Two Skein servers pass the master role back and forth while clients write. No write is lost or duplicated, and no
+ * full sync is needed.
  *
  *   npm run test:long -- replication-failovers      1,000 times. On a quiet machine writes should stall for at most 100 ms at p99
  */
@@ -17,7 +18,10 @@ const FAILOVERS = Number(process.env['FAILOVERS'] ?? 10);
 const PIPELINES = [1, 1, 4, 16];
 const WRITES_BETWEEN = 20;
 
-/** Increments its own key, so each reply tells whether all earlier writes have run exactly once. After READONLY it tries the other server. */
+/**
+ * Increments its own key, so each reply tells whether all earlier writes have run exactly once. After READONLY it tries
+ * the other server.
+ */
 class CountingClient {
   count = 0;
   /** The longest time between two acknowledged writes. */

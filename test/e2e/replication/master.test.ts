@@ -1,4 +1,7 @@
-/** Tests Skein as the master of Redis replicas: what they receive and when, and how the master reports them to its clients. */
+/**
+ * Tests Skein as the master of Redis replicas: what they receive and when, and how the master reports them to its
+ * clients.
+ */
 import net from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';

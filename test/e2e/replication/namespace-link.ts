@@ -1,6 +1,7 @@
 /**
- * Two network namespaces with a veth pair between them. They have no names and no outside route, and the machine's own network is
- * unchanged. Each belongs to a process that exits with the test process, so the kernel removes everything however the test ends.
+ * Two network namespaces with a veth pair between them. They have no names and no outside route, and the machine's own
+ * network is unchanged. Each belongs to a process that exits with the test process, so the kernel removes everything
+ * however the test ends.
  */
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,7 @@
-/** Redis 8.8 and Valkey 9.1 as masters: a Skein replica runs what they accept, and WAIT does not count it for what it cannot run. */
+/**
+ * Redis 8.8 and Valkey 9.1 as masters: a Skein replica runs what they accept, and WAIT does not count it for what it
+ * cannot run.
+ */
 import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
@@ -9,7 +12,10 @@ import { infoBecomes, infoField } from './scripted-master.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** These lines have writes that only such a server accepts. A line that begins with `?` is a read whose replies must agree. */
+/**
+ * These lines have writes that only such a server accepts. A line that begins with `?` is a read whose replies must
+ * agree.
+ */
 const BOTH = ['RPUSH l a b c', 'LSET l 4294967296 x', 'LSET l 9223372036854775807 y', '? LRANGE l 0 -1'];
 const ZERO_BYTES = ['ZADD z NX\0x 1 a', '? ZSCORE z a', 'SORT l ALPHA STORE\0x sorted', '? LLEN sorted'];
 const LINES: Record<string, string[]> = {

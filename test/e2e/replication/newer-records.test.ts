@@ -1,4 +1,7 @@
-/** Tests commands and types that Redis 7.0 does not know. A Skein replica gets all of them; a Redis replica gets what it can read. */
+/**
+ * Tests commands and types that Redis 7.0 does not know. A Skein replica gets all of them; a Redis replica gets what it
+ * can read.
+ */
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -85,7 +88,10 @@ describeWith(['redis-server'], 'newer records', () => {
     await master.must('FLUSHALL');
   });
 
-  /** Returns the values without field expiry, which Redis 7.0 lacks. Hashes use HGETALL, because their digest includes field expiry. */
+  /**
+   * Returns the values without field expiry, which Redis 7.0 lacks. Hashes use HGETALL, because their digest includes
+   * field expiry.
+   */
   const valuesOf = async (client: RespClient): Promise<Reply[]> => {
     const values: Reply[] = [];
     for (const key of ((await client.must('KEYS', '*')) as string[]).sort()) {

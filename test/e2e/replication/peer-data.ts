@@ -1,4 +1,7 @@
-/** The peers of the compatibility matrix, random commands that both they and Skein have, and their data in a form that can be compared. */
+/**
+ * The peers of the compatibility matrix, random commands that both they and Skein have, and their data in a form that
+ * can be compared.
+ */
 import fc from 'fast-check';
 import type { PeerDialectName } from '../../../src/storage/keyspace/rdb/dialects.ts';
 import type { Reply } from '../../support/reply-reader.ts';
@@ -31,7 +34,10 @@ const PLAIN = [
 const FIELDS = [`HSETEX {m}h PXAT ${FAR} FIELDS 2 f 1 g 2`, 'HPERSIST {m}h FIELDS 1 g', 'COPY {m}h {b}h REPLACE'];
 const RICH = ['XADD {m}s IDMP producer one * f 3', 'XNACK {m}s g FAIL IDS 1 1-1', 'COPY {m}s {b}s REPLACE'];
 
-/** Trims with ACKED leave gaps in this stream. Only Skein notes them in `max-deleted-entry-id` (docs/guide/differences.md). */
+/**
+ * Trims with ACKED leave gaps in this stream. Only Skein notes them in `max-deleted-entry-id`
+ * (docs/guide/differences.md).
+ */
 const GAPS = 'gaps';
 const gapId = fc.integer({ min: 1, max: 40 }).map((ms) => `${ms}-0`);
 const ACKED_TRIMS = fromRows([
@@ -65,7 +71,10 @@ export const PEERS: readonly Peer[] = [
   },
 ];
 
-/** Returns true for a command after which a replica may differ for a reason that docs/guide/compatibility-matrix.md names. */
+/**
+ * Returns true for a command after which a replica may differ for a reason that docs/guide/compatibility-matrix.md
+ * names.
+ */
 function isKnownToDiffer(words: Words): boolean {
   if (/^x(add|trim)$/i.test(words[0]) && words.some((text) => /^acked$/i.test(text))) return words[1] !== GAPS;
   if (words.includes('ENTRIESREAD') && /^create$/i.test(words[1])) return true;
@@ -89,7 +98,10 @@ export function commandsOf({ samples, newer }: Peer, seed: number): Words[] {
   return [...random.filter((words) => !isKnownToDiffer(words)), ...samples.map((line) => line.split(' '))];
 }
 
-/** Reads all keys. Each has an item for its value, or several for the parts of a hash or stream, and one for its expiry time. */
+/**
+ * Reads all keys. Each has an item for its value, or several for the parts of a hash or stream, and one for its expiry
+ * time.
+ */
 export async function readPeerData(client: RespClient, peer: Peer, databases = DATABASES): Promise<DataItems> {
   const items: DataItems = new Map();
   for (const db of databases) {

@@ -1,5 +1,6 @@
 /**
- * The matrix of docs/guide/compatibility-matrix.md: data goes from each peer to Skein and from Skein to the peer, in each way, and arrives equal.
+ * The matrix of docs/guide/compatibility-matrix.md: data goes from each peer to Skein and from Skein to the peer, in
+ * each way, and arrives equal.
  *
  *   npm run test:long -- peer-matrix        MATRIX_ROUNDS (100) rounds of random commands for each cell
  */
@@ -160,7 +161,10 @@ const WAYS: Record<string, (from: Side, to: Side, peer: Peer) => Promise<void>> 
   },
 };
 
-/** Takes the items that Skein has as the control replica does out of the comparison, if the master has them in another way. */
+/**
+ * Takes the items that Skein has as the control replica does out of the comparison, if the master has them in another
+ * way.
+ */
 function excuse(expected: DataItems, found: DataItems, control: DataItems): void {
   for (const name of new Set([...expected.keys(), ...found.keys()])) {
     const [wanted, had, usual] = [expected, found, control].map((items) => items.get(name)?.digest);
@@ -187,7 +191,10 @@ async function copyKey(from: Side, to: Side, name: string): Promise<void> {
   await to.client.must('RESTORE', key, expiresAt, Buffer.from(String(payload), 'latin1'), 'ABSTTL');
 }
 
-/** Moves the slots that have keys, and compares. MIGRATE sends the time that a key has left, so its expiry time may move by the transfer's. */
+/**
+ * Moves the slots that have keys, and compares. MIGRATE sends the time that a key has left, so its expiry time may move
+ * by the transfer's.
+ */
 async function reshard(cluster: TestCluster, from: ClusterNode, to: ClusterNode, peer: Peer): Promise<void> {
   const expected = await readPeerData(from.client, peer, ['0']);
   const keys = [...new Set([...expected.values()].map(({ key }) => key))];

@@ -25,7 +25,8 @@ export async function makeEmptyMasters(...sides: Side[]): Promise<void> {
   for (const { client } of sides) {
     await untilShown(client, /connected_slaves:0/);
     await client.must('FLUSHALL');
-    // After a diskless transfer the stream begins only with the replica's next acknowledgement, which can take a second.
+    // After a diskless transfer the stream begins only with the replica's next acknowledgement, which can take a
+    // second.
     await client.must('CONFIG', 'SET', 'repl-diskless-sync', 'no');
     await client.must('DEBUG', 'CHANGE-REPL-ID');
     await client.must('CONFIG', 'RESETSTAT');

@@ -1,6 +1,6 @@
 /**
- * Replicas have the data of their master after random commands: Skein and Redis in both roles, and in a chain. The data is compared
- * after every round of about a hundred commands, because later writes and flushes would hide a difference.
+ * Replicas have the data of their master after random commands: Skein and Redis in both roles, and in a chain. The data
+ * is compared after every round of about a hundred commands, because later writes and flushes would hide a difference.
  *
  *   npm run test:long -- replication-random        a million commands for each chain
  */
@@ -23,8 +23,8 @@ const REPLAY = `PROPERTY_SEED=${SEED} REPLICATED_COMMANDS=${COMMANDS} npx vitest
 const CLIENTS = 4;
 const PIPELINE = pipelines(20);
 /**
- * Distances that a Redis replica recomputes may differ in their last digit (docs/guide/replication.md). Also, Redis 7.0 does not replicate
- * the key that BITFIELD creates before OVERFLOW FAIL rejects the write.
+ * Distances that a Redis replica recomputes may differ in their last digit (docs/guide/replication.md). Also, Redis 7.0
+ * does not replicate the key that BITFIELD creates before OVERFLOW FAIL rejects the write.
  */
 const STOCK_PIPELINE = PIPELINE.map((commands) =>
   commands.filter((words) => !words.includes('STOREDIST') && !words.includes('FAIL')),
@@ -38,7 +38,10 @@ const CHAINS: [string, readonly ServerCommand[]][] = [
   ['Redis follows Skein, which follows Redis', [STOCK, SKEIN, STOCK]],
 ];
 
-/** The digest covers only whether a key has an expiry, not its value. Skein caps expiry times at 2^53 ms (docs/guide/differences.md). */
+/**
+ * The digest covers only whether a key has an expiry, not its value. Skein caps expiry times at 2^53 ms
+ * (docs/guide/differences.md).
+ */
 const EXPIRIES = `local found = {}
 for _, db in ipairs(ARGV) do
   redis.call('SELECT', db)
@@ -95,8 +98,9 @@ async function differences(master: RespClient, replica: RespClient, sent: Words[
 }
 
 /**
- * Redis 7.0 lets a group's count of entries read overflow, sends XGROUP SETID with the negative number, and rejects that as a replica.
- * Skein passes its master's records on unchanged, so this one error is expected of Redis in a chain that starts with Redis.
+ * Redis 7.0 lets a group's count of entries read overflow, sends XGROUP SETID with the negative number, and rejects
+ * that as a replica. Skein passes its master's records on unchanged, so this one error is expected of Redis in a chain
+ * that starts with Redis.
  */
 const OVERFLOWED_COUNT = /== CRITICAL == .* to its master: 'value for ENTRIESREAD must be positive or -1'/g;
 

@@ -1,4 +1,7 @@
-/** Random commands for a master: those of the differential tests, and those whose effects a replica cannot work out by itself. */
+/**
+ * Random commands for a master: those of the differential tests, and those whose effects a replica cannot work out by
+ * itself.
+ */
 import fc from 'fast-check';
 import { fromRows, key, oneOf, type Words, word } from '../differential/arbitrary-parts.ts';
 import { ANY_COMMAND } from '../differential/command-arbitraries.ts';

@@ -1,4 +1,7 @@
-/** A master that sends the bytes a test chooses. It handles the handshake, and hands the connection to the test at PSYNC. */
+/**
+ * A master that sends the bytes a test chooses. It handles the handshake, and hands the connection to the test at
+ * PSYNC.
+ */
 import net from 'node:net';
 import { Args } from '../../../src/resp/args.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';

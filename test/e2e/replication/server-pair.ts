@@ -1,10 +1,15 @@
-/** A master and its replica that are reused across many faults. Clients use Unix sockets, so link faults do not affect them. */
+/**
+ * A master and its replica that are reused across many faults. Clients use Unix sockets, so link faults do not affect
+ * them.
+ */
 import { join } from 'node:path';
 import { RespClient } from '../../support/resp-client.ts';
 import type { Options, ServerGroup, ServerProcess, StartOptions } from '../../support/server-process.ts';
 import { eventually, untilShown } from './info-waits.ts';
 
-/** This data exceeds the buffers of two sockets, so a master cannot finish a transfer that its replica does not read. */
+/**
+ * This data exceeds the buffers of two sockets, so a master cannot finish a transfer that its replica does not read.
+ */
 export const BALLAST_KEYS = Array.from({ length: 500 }, (_, n) => `ballast:${n}`);
 const BALLAST = Buffer.alloc(16 * 1024, 'ballast');
 const BACKLOG_BYTES = 2 ** 20;

@@ -1,4 +1,7 @@
-/** How a replica loads the snapshot of its master: what clients see meanwhile, and what is left after a failure or a crash. */
+/**
+ * How a replica loads the snapshot of its master: what clients see meanwhile, and what is left after a failure or a
+ * crash.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';

@@ -1,6 +1,6 @@
 /**
- * A client that appends unique values to two lists in one transaction, and uses WAIT to learn whether a replica has them. The lists reveal
- * missing, duplicated or reordered values, and partly applied transactions.
+ * A client that appends unique values to two lists in one transaction, and uses WAIT to learn whether a replica has
+ * them. The lists reveal missing, duplicated or reordered values, and partly applied transactions.
  */
 import { ReplyError } from '../../support/reply-reader.ts';
 import { type Command, ConnectionLost, type RespClient } from '../../support/resp-client.ts';
@@ -13,7 +13,10 @@ const PAUSE_MS = 5;
 /** A master that has become a replica replies with these errors. */
 const DEMOTED = /^(READONLY|UNBLOCKED|LOADING|EXECABORT|ERR WAIT cannot be used with replica)/;
 
-/** Selects which values must exist: those that the master has acknowledged, those that a replica has acknowledged, or none. */
+/**
+ * Selects which values must exist: those that the master has acknowledged, those that a replica has acknowledged, or
+ * none.
+ */
 export type Promised = 'answered' | 'replicated' | 'none';
 
 export class UniqueWriter {
@@ -64,8 +67,8 @@ export class UniqueWriter {
   }
 
   /**
-   * Throws unless both lists hold the same prefix of what was sent, with all guaranteed values. Returns how many acknowledged values they
-   * lack.
+   * Throws unless both lists hold the same prefix of what was sent, with all guaranteed values. Returns how many
+   * acknowledged values they lack.
    */
   async check(client: RespClient, promised: Promised): Promise<number> {
     const { name } = this;

@@ -1,4 +1,7 @@
-/** FT.SEARCH and FT.AGGREGATE give the answers that were recorded from Redis Stack, apart from what docs/guide/aggregation.md lists. */
+/**
+ * FT.SEARCH and FT.AGGREGATE give the answers that were recorded from Redis Stack, apart from what
+ * docs/guide/aggregation.md lists.
+ */
 import { writeFileSync } from 'node:fs';
 import { afterAll, describe, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';

@@ -1,6 +1,6 @@
 /**
- * During a long-running script, other clients get BUSY on every thread, including the script's own. SCRIPT KILL and SHUTDOWN NOSAVE still
- * work, and the data stays intact whatever the script does to its engine.
+ * During a long-running script, other clients get BUSY on every thread, including the script's own. SCRIPT KILL and
+ * SHUTDOWN NOSAVE still work, and the data stays intact whatever the script does to its engine.
  */
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';

@@ -1,4 +1,7 @@
-/** A build in the cache has the sources that its name stands for. shipped-package.test.ts shows the same through `skein` in a clone. */
+/**
+ * A build in the cache has the sources that its name stands for. shipped-package.test.ts shows the same through `skein`
+ * in a clone.
+ */
 import { randomUUID } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -50,7 +50,10 @@ async function expectPunctualExpiry(writer: RespClient, readers: RespClient[] = 
     await waitUntil('the expiry', async () => (await reader.must('EXISTS', 'lock', 'hash')) === 0);
 }
 
-/** Writes KEYS keys that last an hour, and leaves them expired but not deleted by a clock that was a year ahead for one command. */
+/**
+ * Writes KEYS keys that last an hour, and leaves them expired but not deleted by a clock that was a year ahead for one
+ * command.
+ */
 async function expireByWrongClock(client: RespClient, clock: ShiftedClock): Promise<void> {
   const fill = "for i = ARGV[1], ARGV[1] + 9999 do redis.call('SET', 'old:' .. i, 'v', 'EX', 3600) end";
   for (let first = 0; first < KEYS; first += 10_000) await client.must('EVAL', fill, 0, first);

@@ -1,6 +1,6 @@
 /**
- * What a new user does first, with nothing but Node.js: the program of the README with its default settings, and the built library.
- * The client is ioredis.
+ * What a new user does first, with nothing but Node.js: the program of the README with its default settings, and the
+ * built library. The client is ioredis.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
- * Every byte reaches the right side once and in order, however clients send, read and leave. The tests run on the transport that
- * `io-backend auto` chooses: test/support/node-versions.ts runs them on versions of Node.js without io_uring, too.
+ * Every byte reaches the right side once and in order, however clients send, read and leave. The tests run on the
+ * transport that `io-backend auto` chooses: test/support/node-versions.ts runs them on versions of Node.js without
+ * io_uring, too.
  */
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';

@@ -106,7 +106,9 @@ test('ACL SAVE creates the target of a dangling link, and keeps the links', asyn
   expect(statSync(link).mode & 0o777).toBe(0o600);
 });
 
-/** Returns the modes of the files below `home`, each once and in octal. The file with the settings is the test's own. */
+/**
+ * Returns the modes of the files below `home`, each once and in octal. The file with the settings is the test's own.
+ */
 function modesIn(home: string): string[] {
   const names = readdirSync(home, { recursive: true, encoding: 'utf8' }).filter((name) => name !== 'server.conf');
   const files = names.map((name) => statSync(join(home, name), { throwIfNoEntry: false }));

@@ -1,4 +1,7 @@
-/** With a low limit of open files, clients cannot use up the descriptors that the server needs, and EMFILE fails only one operation. */
+/**
+ * With a low limit of open files, clients cannot use up the descriptors that the server needs, and EMFILE fails only
+ * one operation.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';

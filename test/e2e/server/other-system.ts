@@ -1,6 +1,6 @@
 /**
- * Preloaded with `--import`, this makes the process report the platform OTHER_SYSTEM and removes Linux-only features. It tests the code
- * paths that the server takes on that platform, but not the platform's own system calls.
+ * Preloaded with `--import`, this makes the process report the platform OTHER_SYSTEM and removes Linux-only features.
+ * It tests the code paths that the server takes on that platform, but not the platform's own system calls.
  */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';

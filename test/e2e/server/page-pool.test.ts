@@ -1,4 +1,7 @@
-/** Memory that one shard or journal frees serves the others, goes back to the system where Node.js can do that, and fits a small address space. */
+/**
+ * Memory that one shard or journal frees serves the others, goes back to the system where Node.js can do that, and fits
+ * a small address space.
+ */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';

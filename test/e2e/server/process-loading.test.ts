@@ -14,7 +14,10 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 const CLEAN = { code: 0, signal: null };
-/** Loading this many keys slowly takes longer than a test waits for an exit, so a server that finishes the load first fails. */
+/**
+ * Loading this many keys slowly takes longer than a test waits for an exit, so a server that finishes the load first
+ * fails.
+ */
 const MANY_KEYS = 6000;
 const START: StartOptions = {
   command: serverUnderTest(),

@@ -1,4 +1,6 @@
-/** Runs the commands of the README as they are written, in a network namespace of their own, where their ports are free. */
+/**
+ * Runs the commands of the README as they are written, in a network namespace of their own, where their ports are free.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync } from 'node:fs';
@@ -23,7 +25,8 @@ function readmeCommands(isClone: boolean): string[] {
   return (
     lines
       .map((line) => line.replace(/(^|\s+)#.*/, ''))
-      // The packages are installed and built already, and CI runs the tests. The text names `npx skein` alone only to warn of it.
+      // The packages are installed and built already, and CI runs the tests. The text names `npx skein` alone only to
+      // warn of it.
       .map((line) => line.replace('npm install && ', ''))
       .filter((line) => !['', 'npm install', 'npm test', 'npm run build', 'npx skein'].includes(line))
       .map((line) => (isClone ? line : line.replace(/^npm start( --(?= ))?/, 'npx skein')))

@@ -13,7 +13,10 @@ local values = {} for i = 1, 7100 do values[i] = i end
 local function small(n) redis.call('HSET', 'h' .. n % 7, n, n) small(n + 1) return 1 end
 local function large(n, ...) if n == 0 then small(1) return 1 end large(n - 1, ...) return 1 end
 large(576, unpack(values, 1, ARGV[1]))`;
-/** A few calls with very long lists fill the stack. Each attempt at a command then has a little more stack than the last. */
+/**
+ * A few calls with very long lists fill the stack. Each attempt at a command then has a little more stack than the
+ * last.
+ */
 const FULL_STACK_OF_FEW_CALLS = `
 local values = {} for i = 1, 5000 do values[i] = i end
 local function long(n) if n == 0 then return end return ${'1, '.repeat(200)}long(n - 1) end

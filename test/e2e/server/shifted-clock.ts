@@ -1,4 +1,7 @@
-/** Preloaded with `--import`, this shifts the system clock of all threads by the ms in the file CLOCK_SHIFT_FILE (a Float64). */
+/**
+ * Preloaded with `--import`, this shifts the system clock of all threads by the ms in the file CLOCK_SHIFT_FILE (a
+ * Float64).
+ */
 import { openSync, readSync } from 'node:fs';
 
 const file = openSync(process.env['CLOCK_SHIFT_FILE']!, 'r');

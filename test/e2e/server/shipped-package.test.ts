@@ -1,6 +1,6 @@
 /**
- * Builds the package with `npm pack` from a copy of the sources, unpacks it with only its declared dependencies, and runs it.
- * The commands of the README run there, and in a copy that stands for a fresh clone.
+ * Builds the package with `npm pack` from a copy of the sources, unpacks it with only its declared dependencies, and
+ * runs it. The commands of the README run there, and in a copy that stands for a fresh clone.
  */
 import { spawnSync } from 'node:child_process';
 import {

@@ -1,4 +1,7 @@
-/** The resident size stays under the rule in docs/guide/sizing.md, while the sizes of values drift and the journal is rewritten. */
+/**
+ * The resident size stays under the rule in docs/guide/sizing.md, while the sizes of values drift and the journal is
+ * rewritten.
+ */
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';

@@ -1,4 +1,7 @@
-/** With a large data set, the background thread warms up in advance. This has no visible effect and does not delay a snapshot. */
+/**
+ * With a large data set, the background thread warms up in advance. This has no visible effect and does not delay a
+ * snapshot.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { afterAll, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';

@@ -1,4 +1,7 @@
-/** Tests each way of passing sockets to workers (src/server/net/passage/socket-passage.ts). Older Node.js and Windows need the fallbacks. */
+/**
+ * Tests each way of passing sockets to workers (src/server/net/passage/socket-passage.ts). Older Node.js and Windows
+ * need the fallbacks.
+ */
 import { once } from 'node:events';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -87,7 +90,8 @@ describeSkein('sockets reach the workers', () => {
     test('within maxclients, and only those that protected mode allows', async () => {
       await admin.must('CONFIG', 'SET', 'maxclients', '3');
       const clients: RespClient[] = [];
-      // A connection that was reset may still be on its way to a worker. It counts for the limit, but INFO does not show it yet.
+      // A connection that was reset may still be on its way to a worker. It counts for the limit, but INFO does not
+      // show it yet.
       await waitUntil('two more clients are served', async () => {
         const client = await server.connect();
         if ((await client.call('PING').catch(() => null)) === 'PONG') clients.push(client);

@@ -41,7 +41,10 @@ describeSkein('a long command', () => {
     replacement: 'const FIRST_REPORT_MS = 200;',
   };
   const nap = (ms: number) => `Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${ms});`;
-  /** DEBUG DIGEST holds all latches. With this plant it takes half a second per key, or ten minutes if database 3 has a key. */
+  /**
+   * DEBUG DIGEST holds all latches. With this plant it takes half a second per key, or ten minutes if database 3 has a
+   * key.
+   */
   const slowDigest: Plant = {
     file: 'src/commands/server/debug-digest.ts',
     text: '      const digest = Buffer.alloc(DIGEST_BYTES);\n',

@@ -1,4 +1,7 @@
-/** Threads cost memory, so they start only when they are needed. `npm run bench -- footprint` measures what an idle server costs. */
+/**
+ * Threads cost memory, so they start only when they are needed. `npm run bench -- footprint` measures what an idle
+ * server costs.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';

@@ -1,4 +1,7 @@
-/** A server starts with one worker, starts more when they are needed, and ends them again. connection-routing.test.ts has a busy worker. */
+/**
+ * A server starts with one worker, starts more when they are needed, and ends them again. connection-routing.test.ts
+ * has a busy worker.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup } from '../../support/server-process.ts';

@@ -1,6 +1,6 @@
 /**
- * Runs all attacks at once against a server with a small heap. It must stay up, keep its keys and serve a well-behaved client.
- * Each attack runs once, or again and again for the given time:
+ * Runs all attacks at once against a server with a small heap. It must stay up, keep its keys and serve a well-behaved
+ * client. Each attack runs once, or again and again for the given time:
  *
  *   ATTACK_SECONDS=600 npx vitest run test/e2e/soak/attacks --testTimeout=1200000
  */

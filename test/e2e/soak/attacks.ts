@@ -1,6 +1,7 @@
 /**
- * Inputs that once took unbounded memory or ended the process. Each attack opens its own connections, sends a bounded amount, and closes
- * them. It does not judge the replies: the tests of each limit do that. Here only the harm to others counts.
+ * Inputs that once took unbounded memory or ended the process. Each attack opens its own connections, sends a bounded
+ * amount, and closes them. It does not judge the replies: the tests of each limit do that. Here only the harm to others
+ * counts.
  */
 import { once } from 'node:events';
 import net from 'node:net';
@@ -21,7 +22,9 @@ export interface Target {
 export type Attack = (target: Target, round: number) => Promise<void>;
 
 const MB = 1 << 20;
-/** A server that has stopped reading from a connection has defended itself, so the attacker gives up after this time. */
+/**
+ * A server that has stopped reading from a connection has defended itself, so the attacker gives up after this time.
+ */
 const STALL_TIMEOUT_MS = 5_000;
 const END_MARK = 'end-of-attack';
 
@@ -48,7 +51,10 @@ class Attacker {
     }
   }
 
-  /** Waits until the server has answered everything or has closed the connection. The error for an unknown command repeats its name. */
+  /**
+   * Waits until the server has answered everything or has closed the connection. The error for an unknown command
+   * repeats its name.
+   */
   async finish(): Promise<void> {
     const answered = new Promise<void>((resolve) => {
       this.onEndMark = resolve;

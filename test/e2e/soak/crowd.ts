@@ -1,6 +1,6 @@
 /**
- * The clients of the soak test. Each kind repeats one activity until it is stopped, and throws if it sees something wrong. Errors from a
- * full disk or a loading server are expected, and so are disconnects.
+ * The clients of the soak test. Each kind repeats one activity until it is stopped, and throws if it sees something
+ * wrong. Errors from a full disk or a loading server are expected, and so are disconnects.
  */
 import net from 'node:net';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -126,8 +126,8 @@ async function hostile(_: RespClient, roll: Roll, server: ServerProcess): Promis
 }
 
 /**
- * Checks that a key has left the client's cache by the time its write gets a reply. The node-redis cache is unsuitable here: when all keys
- * are invalidated it keeps the value of an in-flight read, also with Redis.
+ * Checks that a key has left the client's cache by the time its write gets a reply. The node-redis cache is unsuitable
+ * here: when all keys are invalidated it keeps the value of an in-flight read, also with Redis.
  */
 async function cachedReads(_: RespClient, roll: Roll, server: ServerProcess): Promise<void> {
   const client = new CachingClient(server.port);

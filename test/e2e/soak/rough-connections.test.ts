@@ -1,6 +1,7 @@
 /**
- * Clients that treat their connections badly, all at once. Each checks that the bytes it gets are its own. Each runs once, or again and
- * again for the given time, and then the crowd has 10,000 connections: `npm run test:long -- connections`.
+ * Clients that treat their connections badly, all at once. Each checks that the bytes it gets are its own. Each runs
+ * once, or again and again for the given time, and then the crowd has 10,000 connections:
+ * `npm run test:long -- connections`.
  */
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * Runs everything at once: clients of every kind (crowd.ts), snapshots, rewrites, reloads, a temporarily full disk, and kills. Every client
- * must get its replies, nothing acknowledged may be lost, and memory must stay bounded.
+ * Runs everything at once: clients of every kind (crowd.ts), snapshots, rewrites, reloads, a temporarily full disk, and
+ * kills. Every client must get its replies, nothing acknowledged may be lost, and memory must stay bounded.
  *
  *   npm run test:long -- soak                    half an hour
  *   SOAK_SECONDS=60 SOAK_SEED=7 npx vitest run test/e2e/soak
@@ -27,7 +27,9 @@ const PHASES_PER_PROCESS = 8;
 const DISK_MB = 3000;
 /** A slower reply counts as missing. The limit allows for long commands, reloads and a busy machine. */
 const ANSWER_MS = 60_000;
-/** A process may grow by this much after its first two phases. Shared memory is never released, so it stays at its peak. */
+/**
+ * A process may grow by this much after its first two phases. Shared memory is never released, so it stays at its peak.
+ */
 const GROWTH_MB = 300;
 
 interface Look {

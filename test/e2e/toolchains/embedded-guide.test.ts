@@ -1,6 +1,6 @@
 /**
- * Runs every example of the guides in PAGES as a user would: in a directory of its own, with the package as it is built. The directory in an example's name
- * says what runs it.
+ * Runs every example of the guides in PAGES as a user would: in a directory of its own, with the package as it is
+ * built. The directory in an example's name says what runs it.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * The packed package under bundlers, other runtimes and Jest. Each runs programs/use-servers.cjs. Bundles run where the package cannot be
- * found, so they must contain all of it. package.json has the tools, and install-tools.sh installs the other runtimes.
+ * The packed package under bundlers, other runtimes and Jest. Each runs programs/use-servers.cjs. Bundles run where the
+ * package cannot be found, so they must contain all of it. package.json has the tools, and install-tools.sh installs
+ * the other runtimes.
  */
 import { execFile, spawn } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';

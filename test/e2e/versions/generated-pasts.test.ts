@@ -1,6 +1,6 @@
 /**
- * Random commands of all types change the data. A snapshot or history must keep giving the replies that the live data gave at that time,
- * and a version must change whenever its key does.
+ * Random commands of all types change the data. A snapshot or history must keep giving the replies that the live data
+ * gave at that time, and a version must change whenever its key does.
  *
  *   PROPERTY_SEED=random PAST_ROUNDS=3000 npx vitest run test/e2e/versions/generated-pasts
  */

@@ -1,5 +1,6 @@
 /**
- * Tests CLIENT ONCE, versions, snapshots and histories in a Raft group: through followers, across leader changes, and with several regions.
+ * Tests CLIENT ONCE, versions, snapshots and histories in a Raft group: through followers, across leader changes, and
+ * with several regions.
  */
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';

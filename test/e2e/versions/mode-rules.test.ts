@@ -1,4 +1,6 @@
-/** What docs/guide/transactions.md promises of CLIENT ONCE, OBJECT VERSION, CLIENT SNAPSHOT and histories, case by case. */
+/**
+ * What docs/guide/transactions.md promises of CLIENT ONCE, OBJECT VERSION, CLIENT SNAPSHOT and histories, case by case.
+ */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { historyKey } from '../../../src/storage/keyspace/own-keys.ts';
 import { slotOf } from '../../../src/storage/keyspace/slot.ts';

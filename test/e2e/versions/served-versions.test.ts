@@ -1,6 +1,6 @@
 /**
- * Tests CLIENT ONCE, versions, snapshots and histories in real servers: races, crashes, replicas, users and memory limits. Each planted
- * fault must make a check fail.
+ * Tests CLIENT ONCE, versions, snapshots and histories in real servers: races, crashes, replicas, users and memory
+ * limits. Each planted fault must make a check fail.
  */
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';

@@ -27,7 +27,10 @@ export function withClients<T>(
   );
 }
 
-/** Each transfer reads all accounts one by one, and sets two of them. So it needs both a consistent snapshot and conflicts. */
+/**
+ * Each transfer reads all accounts one by one, and sets two of them. So it needs both a consistent snapshot and
+ * conflicts.
+ */
 export async function snapshotBank(
   servers: readonly ServerProcess[],
   name: string,
@@ -78,7 +81,10 @@ export async function versionCounter(
   return Number(total) === 4 * steps ? null : `counted to ${total}`;
 }
 
-/** Request `number` of a session increments its counter, as a command, a script or a transaction. So its reply must be `number`. */
+/**
+ * Request `number` of a session increments its counter, as a command, a script or a transaction. So its reply must be
+ * `number`.
+ */
 export async function countOnce(client: RespClient, session: string, number: number): Promise<Reply> {
   const key = `count:${session}`;
   const requests: Command[][] = [

@@ -1,4 +1,7 @@
-/** Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves it. */
+/**
+ * Two workers in this thread, with clients whose calls wait for their replies. The clock moves only when a test moves
+ * it.
+ */
 
 import { setHistoryRules } from '../../../src/engine/api/rules/history-rules.ts';
 import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';

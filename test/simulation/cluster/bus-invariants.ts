@@ -57,7 +57,9 @@ export class BusInvariants {
   }
 }
 
-/** Returns null if the cluster is up and all nodes agree on each node's state, or else a description of the mismatch. */
+/**
+ * Returns null if the cluster is up and all nodes agree on each node's state, or else a description of the mismatch.
+ */
 export function disagreement(nodes: readonly BusNode[]): string | null {
   for (const node of nodes) {
     const own = node.view.nodes[0];

@@ -1,4 +1,6 @@
-/** Links between simulated nodes. Each keeps its order, as TCP does, but links overtake each other and packets get lost. */
+/**
+ * Links between simulated nodes. Each keeps its order, as TCP does, but links overtake each other and packets get lost.
+ */
 import type { BusEvent, LinkId } from '../../../src/features/cluster/bus/bus-types.ts';
 import type { Packet } from '../../../src/features/cluster/bus/packet.ts';
 import type { VirtualTime } from '../raft/virtual-time.ts';

@@ -1,6 +1,7 @@
 /**
- * Plays a scenario on bare Raft cores. A line is a comment (#), a command (see COMMANDS), or, if indented, the previous command's output.
- * All nodes share one clock, which only `wait` and `timeout` move. Each message carries one log entry. A log entry is written `index/term`.
+ * Plays a scenario on bare Raft cores. A line is a comment (#), a command (see COMMANDS), or, if indented, the previous
+ * command's output. All nodes share one clock, which only `wait` and `timeout` move. Each message carries one log
+ * entry. A log entry is written `index/term`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

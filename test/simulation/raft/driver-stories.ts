@@ -1,4 +1,7 @@
-/** Driver scenarios that random runs rarely reach. Each starts with three healthy nodes, led by node 1, and ends with equal data. */
+/**
+ * Driver scenarios that random runs rarely reach. Each starts with three healthy nodes, led by node 1, and ends with
+ * equal data.
+ */
 import assert from 'node:assert/strict';
 import type { NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import type { Region } from '../../../src/features/raft/region.ts';

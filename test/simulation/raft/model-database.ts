@@ -1,4 +1,7 @@
-/** A map-based database that executes first and holds back its replies, as the server does. It also checks the driver's contract. */
+/**
+ * A map-based database that executes first and holds back its replies, as the server does. It also checks the driver's
+ * contract.
+ */
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../../../src/features/raft/region-ports.ts';
 import { errorOf } from '../../../src/features/raft/store/store-disk.ts';

@@ -1,4 +1,7 @@
-/** The production store on in-memory files. A crash is a process kill, or a power loss that keeps any part of the unsynced data. */
+/**
+ * The production store on in-memory files. A crash is a process kill, or a power loss that keeps any part of the
+ * unsynced data.
+ */
 import { type Files, readWhole, writeSynced } from '../../../src/env/files.ts';
 import type { DiskState, RegionStore } from '../../../src/features/raft/region-ports.ts';
 import { FileStore } from '../../../src/features/raft/store/file-store.ts';

@@ -1,6 +1,6 @@
 /**
- * Implements `RegionData` with the production code for cuts, log entries and RDB files. The server connects these parts with messages
- * between threads (data-link.ts, region-tasks.ts). Here virtual delays connect them.
+ * Implements `RegionData` with the production code for cuts, log entries and RDB files. The server connects these parts
+ * with messages between threads (data-link.ts, region-tasks.ts). Here virtual delays connect them.
  */
 
 import type { LogEntry } from '../../../src/features/raft/core/raft-types.ts';

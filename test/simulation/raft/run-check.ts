@@ -1,4 +1,7 @@
-/** Runs one check in its own process, which may have planted faults, and prints the result: `run-check.ts <kind> <name>`. */
+/**
+ * Runs one check in its own process, which may have planted faults, and prints the result:
+ * `run-check.ts <kind> <name>`.
+ */
 import { playTranscript } from '../raft-transcripts/transcript.ts';
 import { type StoryName, tellStory } from './driver-stories.ts';
 import { MODEL_PARTS } from './model-database.ts';

@@ -19,7 +19,10 @@ const MAX_ATTEMPTS = 8;
 const WRITES_PER_KEY = 12;
 const READ_MODES: readonly ReadMode[] = ['log', 'index', 'index', 'lease', 'lease', 'stale', 'stale'];
 
-/** Holds the last request known to have started for a session. There is one per shard, because a session belongs to one region. */
+/**
+ * Holds the last request known to have started for a session. There is one per shard, because a session belongs to one
+ * region.
+ */
 type Sessions = { session: number; sequence: number }[];
 type Call = Operation<Request, number>;
 
@@ -121,8 +124,8 @@ export class SimulatedClients {
   }
 
   /**
-   * A weaker read is modelled as a linearizable read that started earlier: a stale read by its staleness bound, and a token read right
-   * after the write `after`. Only that pair shares a client, whose order the checker preserves.
+   * A weaker read is modelled as a linearizable read that started earlier: a stale read by its staleness bound, and a
+   * token read right after the write `after`. Only that pair shares a client, whose order the checker preserves.
    */
   private call(input: Request, after: Call | null, done: (reply: Reply, call: Call) => void): void {
     const { time } = this.group;

@@ -66,7 +66,8 @@ const FAULTS: Record<string, Fault> = {
         time.after(time.between(0, 6 * conditions.latencyMs), () => network.isolate(leader.core.id, ms));
     });
   },
-  // A node that restarts can apply the log entry, and one node at a time fails, so that the data is never lost for good.
+  // A node that restarts can apply the log entry, and one node at a time fails, so that the data is never lost for
+  // good.
   'log entry that cannot be applied'(group, node, ms) {
     const untilMs = group.time.nowMs + ms;
     node.cannotApply = () =>

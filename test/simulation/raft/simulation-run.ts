@@ -1,4 +1,6 @@
-/** Runs one seed: it injects faults while checking safety, then heals the group, which must serve within a time limit. */
+/**
+ * Runs one seed: it injects faults while checking safety, then heals the group, which must serve within a time limit.
+ */
 import { drawConditions } from './conditions.ts';
 import { SimulatedClients } from './simulated-clients.ts';
 import { causeFaults, endFaults } from './simulated-faults.ts';

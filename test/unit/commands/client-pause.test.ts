@@ -1,4 +1,7 @@
-/** Tests the effect of CLIENT PAUSE on commands and expiry. Setting the state is tested in test/unit/server/main/pause-switch.test.ts. */
+/**
+ * Tests the effect of CLIENT PAUSE on commands and expiry. Setting the state is tested in
+ * test/unit/server/main/pause-switch.test.ts.
+ */
 import { describe, expect, it } from 'vitest';
 import type { Peer, Session } from '../../../src/engine/api/session/session.ts';
 import { STATE } from '../../../src/storage/shard/shared-memory.ts';

@@ -1,6 +1,6 @@
 /**
- * Tests RESTORE with corrupted payloads that have a valid checksum. Each is either rejected or yields a value that can be read,
- * copied and deleted. None may cause an internal error or leak memory.
+ * Tests RESTORE with corrupted payloads that have a valid checksum. Each is either rejected or yields a value that can
+ * be read, copied and deleted. None may cause an internal error or leak memory.
  */
 import { beforeAll, describe, expect, test } from 'vitest';
 import { PROCESS } from '../../../src/storage/shard/shared-memory.ts';

@@ -1,4 +1,6 @@
-/** Earlier versions wrote records that their own replay rejected. Such files load now, and clients still get the errors. */
+/**
+ * Earlier versions wrote records that their own replay rejected. Such files load now, and clients still get the errors.
+ */
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
 

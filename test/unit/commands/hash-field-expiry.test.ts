@@ -1,4 +1,6 @@
-/** Tests hash field expiry: replies, visibility, removal by shard maintenance, and that a replay yields the same state. */
+/**
+ * Tests hash field expiry: replies, visibility, removal by shard maintenance, and that a replay yields the same state.
+ */
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
@@ -160,7 +162,10 @@ describe('expired fields', () => {
     return server;
   }
 
-  /** Works like `lapsed`, but a field with a long name has expired before a and b. The next command removes only that one. */
+  /**
+   * Works like `lapsed`, but a field with a long name has expired before a and b. The next command removes only that
+   * one.
+   */
   function leftOver(): InProcess {
     const server = lapsed();
     server.nowMs -= 100;

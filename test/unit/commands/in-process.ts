@@ -1,6 +1,6 @@
 /**
- * A server without sockets or threads. Commands are looked up, checked, routed and executed as in a worker, and the reply is
- * returned as bytes. `effects()` returns what the commands journalled.
+ * A server without sockets or threads. Commands are looked up, checked, routed and executed as in a worker, and the
+ * reply is returned as bytes. `effects()` returns what the commands journalled.
  */
 
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
@@ -86,7 +86,9 @@ export interface InProcessOptions {
 /** The settings of a server that answers DEBUG. */
 export const WITH_DEBUG = { 'enable-debug-command': 'yes' };
 
-/** Returns a reply of DEBUG DIGEST. It throws for any other reply, because two equal errors would pass for equal data. */
+/**
+ * Returns a reply of DEBUG DIGEST. It throws for any other reply, because two equal errors would pass for equal data.
+ */
 export function checkedDigest(reply: string | null): string {
   if (reply === null || !/^\+[0-9a-f]{40}\r\n$/.test(reply)) throw new Error(`no digest: ${reply}`);
   return reply;
@@ -284,8 +286,8 @@ export class InProcess {
         access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
       },
     });
-    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends a slice, because
-    // the system may suspend this thread at any time.
+    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends
+    // a slice, because the system may suspend this thread at any time.
     const cleanup = new DeferredCleanup(
       () => (this.uptimeMs === systemClock.uptimeMs ? 0 : this.uptimeMs()),
       () => {},

@@ -9,8 +9,9 @@ import { LARGE_GROUPS, WITHOUT_CASE } from './large-values/large-cases.ts';
 /** This exceeds the sizes up to which commands reuse their scratch memory, so buffers have to grow on every run. */
 const ELEMENTS = 70_000;
 /**
- * A command passes if it needs less CPU time per element. A quadratic one needs 35 microseconds even at one nanosecond per step. A
- * command above this bound fails only if its time also grows too fast in every try, so a slow machine alone fails none.
+ * A command passes if it needs less CPU time per element. A quadratic one needs 35 microseconds even at one nanosecond
+ * per step. A command above this bound fails only if its time also grows too fast in every try, so a slow machine alone
+ * fails none.
  */
 const UNSUSPICIOUS_MICROS = 20;
 /** Four times the elements may take at most this many times as long. The factor is 4 if linear and 16 if quadratic. */

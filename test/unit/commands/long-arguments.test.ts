@@ -12,7 +12,10 @@ const MAX_MS = 2000;
 
 const VALUES = [`${DIGITS}x`, `0.${DIGITS}x`, DIGITS, '\\"'.repeat(LENGTH / 2)];
 
-/** Measures the CPU time of this thread, which leaves out other processes and the threads that compile and collect garbage. */
+/**
+ * Measures the CPU time of this thread, which leaves out other processes and the threads that compile and collect
+ * garbage.
+ */
 function millisOf(run: () => unknown): number {
   const begun = process.threadCpuUsage();
   run();

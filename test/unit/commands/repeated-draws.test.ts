@@ -1,4 +1,7 @@
-/** Tests random elements with a huge negative count. The reply size is bounded, and so is the time for which the latch is held. */
+/**
+ * Tests random elements with a huge negative count. The reply size is bounded, and so is the time for which the latch
+ * is held.
+ */
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
 

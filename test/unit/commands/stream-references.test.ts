@@ -1,4 +1,7 @@
-/** Tests KEEPREF, DELREF and ACKED in XDELEX, XACKDEL, XADD and XTRIM. They control the deletion of entries that groups refer to. */
+/**
+ * Tests KEEPREF, DELREF and ACKED in XDELEX, XACKDEL, XADD and XTRIM. They control the deletion of entries that groups
+ * refer to.
+ */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LEFT_OUT_OF_JOURNALS, replay, stateOf } from '../storage/files/stored-state.ts';
@@ -8,7 +11,9 @@ type Word = string | number;
 
 const SETTINGS = { 'stream-node-max-entries': '3', 'enable-debug-command': 'yes' };
 
-/** Creates entries 1-0 … n-0. Group g has read all of them and group h the first `got`. Both have acknowledged `acked`. */
+/**
+ * Creates entries 1-0 … n-0. Group g has read all of them and group h the first `got`. Both have acknowledged `acked`.
+ */
 function filled(entries: number, acked: readonly number[], got = entries): InProcess {
   const server = new InProcess({ settings: SETTINGS });
   for (let i = 1; i <= entries; i++) server.run('XADD', 's', `${i}-0`, 'f', 'v');

@@ -1,6 +1,7 @@
 /**
- * Detects handlers that change data without `CommandContext.signalModified`, which would lose their journal entries. Only the first
- * commands of each server are checked, and only while it has little data, because that is where tests try commands one by one.
+ * Detects handlers that change data without `CommandContext.signalModified`, which would lose their journal entries.
+ * Only the first commands of each server are checked, and only while it has little data, because that is where tests
+ * try commands one by one.
  */
 
 import type { Command } from '../../../src/engine/api/command.ts';

@@ -1,4 +1,7 @@
-/** Compares the settings table and CONFIG GET/SET with redis-server 7.0, the oracle for names, defaults, formats and errors. */
+/**
+ * Compares the settings table and CONFIG GET/SET with redis-server 7.0, the oracle for names, defaults, formats and
+ * errors.
+ */
 
 import { existsSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';

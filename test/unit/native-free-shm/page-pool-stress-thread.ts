@@ -1,4 +1,7 @@
-/** One of several threads that grow and shrink arenas in a pool that is too small for all, while they prefault and purge it. */
+/**
+ * One of several threads that grow and shrink arenas in a pool that is too small for all, while they prefault and purge
+ * it.
+ */
 import { workerData } from 'node:worker_threads';
 import { seeded } from './entry-fixture.ts';
 import { PoolUser, zeroPages } from './pool-user.ts';

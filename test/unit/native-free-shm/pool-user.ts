@@ -1,4 +1,7 @@
-/** Random work on an arena of a shared pool. Every block has a pattern, so a page that is handed out twice or returned too early shows. */
+/**
+ * Random work on an arena of a shared pool. Every block has a pattern, so a page that is handed out twice or returned
+ * too early shows.
+ */
 import { Arena, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
 import { checkMemory } from '../../../native-free-shm/memory/memory-checker.ts';
 import type { DiscardPages, PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
@@ -20,7 +23,9 @@ export class PoolUser {
     this.random = random;
   }
 
-  /** Reserves space for some blocks, lets `meanwhile` happen, and allocates them. Returns false if the pool was full. */
+  /**
+   * Reserves space for some blocks, lets `meanwhile` happen, and allocates them. Returns false if the pool was full.
+   */
   grow(meanwhile = () => {}): boolean {
     const bytes = SIZES[this.random() % SIZES.length];
     const count = 1 + (this.random() % 6);

@@ -9,8 +9,8 @@ export const LOST_MS = 45_000;
 export const stressTimeout = (runs: number): number => runs * (STRESS_MS + 2 * LOST_MS);
 
 /**
- * Runs one thread of `script` (in this directory) per element of `jobs`, with that element as workerData. Each thread must post exactly one
- * message, its report, and end by itself. Returns the reports in the order of the jobs.
+ * Runs one thread of `script` (in this directory) per element of `jobs`, with that element as workerData. Each thread
+ * must post exactly one message, its report, and end by itself. Returns the reports in the order of the jobs.
  */
 export async function runThreads<Job, Report>(script: string, jobs: readonly Job[]): Promise<Report[]> {
   const workers: Worker[] = [];

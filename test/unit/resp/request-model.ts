@@ -1,6 +1,6 @@
 /**
- * A minimal reference implementation of the request protocol: one pass over all the bytes as a string, starting at the first
- * byte of a frame every time. The reader is compared with it.
+ * A minimal reference implementation of the request protocol: one pass over all the bytes as a string, starting at the
+ * first byte of a frame every time. The reader is compared with it.
  */
 
 export interface ModelLimits {

@@ -1,6 +1,7 @@
 /**
- * Gives the records of the replication stream the form of its dialect (src/storage/keyspace/rdb/dialects.ts). A record that the dialect lacks is
- * replaced by what its servers understand of it, and by wrapped records with the rest (wrapped-records.ts), which only Skein replicas run.
+ * Gives the records of the replication stream the form of its dialect (src/storage/keyspace/rdb/dialects.ts). A record
+ * that the dialect lacks is replaced by what its servers understand of it, and by wrapped records with the rest
+ * (wrapped-records.ts), which only Skein replicas run.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -44,7 +45,10 @@ export function mayBeForeign(name: string): boolean {
   return NAMES.has(name);
 }
 
-/** Returns true if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its form in every dialect. */
+/**
+ * Returns true if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its
+ * form in every dialect.
+ */
 export function isStockPayload(name: string, arg: number, firstByte: number): boolean {
   return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
 }
@@ -89,8 +93,9 @@ function findKey(ks: Keyspace, db: number): number {
 }
 
 /**
- * Splits HSETEX key [PXAT ms | KEEPTTL] FIELDS count field value … into HSET, which removes the expiry times of the fields, and HPEXPIREAT, which
- * sets them again. Redis 7.4 has no HSETEX, and this way the change feed shows the same records in every dialect.
+ * Splits HSETEX key [PXAT ms | KEEPTTL] FIELDS count field value … into HSET, which removes the expiry times of the
+ * fields, and HPEXPIREAT, which sets them again. Redis 7.4 has no HSETEX, and this way the change feed shows the same
+ * records in every dialect.
  */
 function splitHsetex({ staged, db, ks, dialect }: Rewrite): void {
   takeOut(staged);
@@ -140,7 +145,10 @@ function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
   if (staged.count === 1) staged.wrapped = 0;
 }
 
-/** Gives RESTORE key ms payload REPLACE … a payload of the dialect. If that lacks data, the record as it was follows, wrapped. */
+/**
+ * Gives RESTORE key ms payload REPLACE … a payload of the dialect. If that lacks data, the record as it was follows,
+ * wrapped.
+ */
 function splitRestore({ staged, db, ks, dialect }: Rewrite): void {
   const rdbType = args.buf[args.starts[PAYLOAD]];
   if (isStockPayload('RESTORE', PAYLOAD, rdbType) || writesType(dialect, rdbType)) return;

@@ -1,7 +1,7 @@
 /**
- * Keeps records of keys whose durability rule is `none` out of the journal (rule "durability by key"). A record that names keys of both
- * kinds is split where that is easy (DEL, MSET). Otherwise the values that its journalled keys have at the end of the command are recorded
- * instead.
+ * Keeps records of keys whose durability rule is `none` out of the journal (rule "durability by key"). A record that
+ * names keys of both kinds is split where that is easy (DEL, MSET). Otherwise the values that its journalled keys have
+ * at the end of the command are recorded instead.
  *
  * Invariant 1: a record that reaches the journal neither names nor reads a key that is not journalled.
  */
@@ -139,7 +139,10 @@ export class DurabilityFilter implements RecordWriter {
     return true;
   }
 
-  /** Works like `replaces` for MOVE and COPY to another database. The value of the destination must be looked up and recorded there. */
+  /**
+   * Works like `replaces` for MOVE and COPY to another database. The value of the destination must be looked up and
+   * recorded there.
+   */
   private replacesMove(arg: number, args: Args, ks: Keyspace, db: number, target: number): boolean {
     const isNone = (where: number, i: number): boolean =>
       this.ctx.rules!.isNone(where, args.buf, args.starts[i], args.ends[i]);
@@ -151,8 +154,8 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /**
-   * Records two databases anew after SWAPDB has exchanged them. Their rules differ, so the journal lacks some of their keys and has others that it
-   * must not have.
+   * Records two databases anew after SWAPDB has exchanged them. Their rules differ, so the journal lacks some of their
+   * keys and has others that it must not have.
    */
   recordDatabases(ctx: Operation, ks: Keyspace, a: number, b: number): void {
     for (const db of [a, b]) {

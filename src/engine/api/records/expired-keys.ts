@@ -1,8 +1,9 @@
 /**
- * Removes expired keys and hash fields, and journals the deletion (rule "expired keys stay gone"). Lookups and shard maintenance use it.
+ * Removes expired keys and hash fields, and journals the deletion (rule "expired keys stay gone"). Lookups and shard
+ * maintenance use it.
  *
- * A removal is whole and has its record, so it leaves `arena.mutations` as it was: a handler that throws after its look-up has made no half change
- * (rule "half a change ends the process").
+ * A removal is whole and has its record, so it leaves `arena.mutations` as it was: a handler that throws after its
+ * look-up has made no half change (rule "half a change ends the process").
  */
 
 import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../../storage/keyspace/key-events.ts';
@@ -15,7 +16,10 @@ import type { RecordingOperation } from './records.ts';
 const KEEPING_BITS = WAIT_BITS | STATE.replica;
 /** Fields that one call removes. */
 const expiredFields: number[] = [];
-/** A record of expired fields ends behind the name that takes it over this length, so it fits into what a command reserves in the journal. */
+/**
+ * A record of expired fields ends behind the name that takes it over this length, so it fits into what a command
+ * reserves in the journal.
+ */
 const MAX_NAME_BYTES = 64 * 1024;
 
 /** Returns true if the running operation may remove entry `h`, or fields of it, because they have expired. */
@@ -28,8 +32,8 @@ function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
 }
 
 /**
- * Removes the expired entry `h`. Returns false if it stays for now, because a command that only reads may not wait for a full journal or for the end
- * of CLIENT PAUSE. The caller treats it as absent in both cases.
+ * Removes the expired entry `h`. Returns false if it stays for now, because a command that only reads may not wait for
+ * a full journal or for the end of CLIENT PAUSE. The caller treats it as absent in both cases.
  */
 export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: number, h: number): boolean {
   if (!mayRemove(ctx, ks, h)) return false;
@@ -49,8 +53,8 @@ export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: numb
 }
 
 /**
- * Removes up to `max` expired fields from the hash of entry `h`, which must have some, and the key if no field is left. Returns the number of removed
- * fields, or 0 if they stay for now, as a key does in `removeExpiredKey`.
+ * Removes up to `max` expired fields from the hash of entry `h`, which must have some, and the key if no field is left.
+ * Returns the number of removed fields, or 0 if they stay for now, as a key does in `removeExpiredKey`.
  */
 export function removeExpiredFields(ctx: RecordingOperation, ks: Keyspace, db: number, h: number, max: number): number {
   if (!mayRemove(ctx, ks, h)) return 0;

@@ -1,7 +1,9 @@
 /**
- * Writes records to the journals of their shards. A record that concerns all shards is written to each journal, and means that shard there.
+ * Writes records to the journals of their shards. A record that concerns all shards is written to each journal, and
+ * means that shard there.
  *
- * Invariant 1: the records of an operation become visible together, after all of them are written (rule "closed records").
+ * Invariant 1: the records of an operation become visible together, after all of them are written
+ *              (rule "closed records").
  */
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';

@@ -1,13 +1,17 @@
 /**
- * Collects the keys that the running operation changes, and enters them into the change tables when it publishes its records (rule "replies
- * wait for their keys"). One object per thread.
+ * Collects the keys that the running operation changes, and enters them into the change tables when it publishes its
+ * records (rule "replies wait for their keys"). One object per thread.
  *
- * Invariant 1: if an operation has records in a shard and has named no key there, they count as a change of all keys of the shard.
+ * Invariant 1: if an operation has records in a shard and has named no key there, they count as a change of all keys of
+ *              the shard.
  */
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';
 
-/** An operation that changes more keys of a shard counts as a change of all of them. This bounds memory and the time under the latch. */
+/**
+ * An operation that changes more keys of a shard counts as a change of all of them. This bounds memory and the time
+ * under the latch.
+ */
 export const MAX_NAMED_KEYS = 1024;
 const ALL_KEYS = MAX_NAMED_KEYS + 1;
 
@@ -52,7 +56,10 @@ export class KeyChanges {
     this.additions = (this.additions + 1) | 0;
   }
 
-  /** Calls publishTransaction and enters the keys. `isRuled` means that a durability rule can hold replies in shards of every policy. */
+  /**
+   * Calls publishTransaction and enters the keys. `isRuled` means that a durability rule can hold replies in shards of
+   * every policy.
+   */
   publish(journals: readonly Journal[], count: number, isRuled: boolean): void {
     const { starts } = this;
     for (let i = 0; i < count; i++) starts[i] = journals[i].latchedHead();

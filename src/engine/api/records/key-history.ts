@@ -1,6 +1,7 @@
 /**
- * The history of a key: a stream in its slot, with an entry for each change. The id is the time of the change, and the fields tell what the
- * key was before it. So the value at a moment is in the first entry behind that moment, or in the key itself.
+ * The history of a key: a stream in its slot, with an entry for each change. The id is the time of the change, and the
+ * fields tell what the key was before it. So the value at a moment is in the first entry behind that moment, or in the
+ * key itself.
  *
  *   type      as TYPE replies; `unknown`: the value was too large to keep
  *   value     a string, or what DUMP replies
@@ -31,7 +32,10 @@ const MAX_ELEMENTS = 10_000;
 const ELEMENTS_PER_STEP = 16;
 const SLACK_BYTES = 512 * 1024;
 const FIELDS = 3;
-/** Histories begin anew when the clock is set back by more. A smaller step blurs their times, as a failover between two clocks does. */
+/**
+ * Histories begin anew when the clock is set back by more. A smaller step blurs their times, as a failover between two
+ * clocks does.
+ */
 export const MAX_HISTORY_BLUR_MS = 5000;
 
 /** What a key was before a change. `value` is latin1. */
@@ -54,7 +58,10 @@ export interface HistoryEntry {
 
 const id = new StreamId();
 const otherId = new StreamId();
-/** The histories have their own writers, not those of rdb-payload.ts: a key can expire in a command that is using a payload. */
+/**
+ * The histories have their own writers, not those of rdb-payload.ts: a key can expire in a command that is using a
+ * payload.
+ */
 const writers = new WeakMap<Keyspace, RdbValueWriter>();
 
 /** Returns the value of entry `h`, or NO_KEY if `h` is 0. Changes no register of the keyspace. */
@@ -114,7 +121,10 @@ export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void
   ctx.signalKeyEvent(ks, db, name, 0, name.length, STREAM_EVENT.xadd);
 }
 
-/** Returns true if the history in entry `h` was written before the shard's time was set back, at a time that has not come again yet. */
+/**
+ * Returns true if the history in entry `h` was written before the shard's time was set back, at a time that has not
+ * come again yet.
+ */
 function isOutdated(ctx: Operation, ks: Keyspace, h: number): boolean {
   const f64 = ctx.headerTimes[ks.shard];
   if (f64[SHARD_F64.setBackToMs] === 0) return false;

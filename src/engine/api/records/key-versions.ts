@@ -1,6 +1,6 @@
 /**
- * Notes the changes of one CommandContext for OBJECT VERSION, snapshots of connections and histories (rule "versions miss no change").
- * Nothing is noted before one of them is first used. Runs under the latches.
+ * Notes the changes of one CommandContext for OBJECT VERSION, snapshots of connections and histories
+ * (rule "versions miss no change"). Nothing is noted before one of them is first used. Runs under the latches.
  */
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { historyKey, isHistoryKey } from '../../../storage/keyspace/own-keys.ts';
@@ -11,7 +11,9 @@ import { HistoryRules } from '../rules/history-rules.ts';
 import { addToHistory, type HistoryEntry, oldValueOf } from './key-history.ts';
 import type { RecordingOperation } from './records.ts';
 
-/** Marks changed keys in the version tables of their shards, and collects their history entries until the command ends. */
+/**
+ * Marks changed keys in the version tables of their shards, and collects their history entries until the command ends.
+ */
 export class KeyVersions {
   readonly shards: readonly ShardVersions[];
   private readonly ctx: RecordingOperation;
@@ -42,7 +44,9 @@ export class KeyVersions {
     return this.knownRules;
   }
 
-  /** True if changes add to histories here. Records of a journal, a master or a leader bring their histories with them. */
+  /**
+   * True if changes add to histories here. Records of a journal, a master or a leader bring their histories with them.
+   */
   get writesHistory(): boolean {
     return this.rules !== null && !this.ctx.isRecord;
   }
@@ -62,7 +66,10 @@ export class KeyVersions {
     this.keep(this.entryFor(ks, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd));
   }
 
-  /** Returns the entry that a key's history gets if the key changes now, or null if it has no history. `writesHistory` must be true. */
+  /**
+   * Returns the entry that a key's history gets if the key changes now, or null if it has no history. `writesHistory`
+   * must be true.
+   */
   entryFor(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): HistoryEntry | null {
     const keepMs = this.rules!.keepMs(db, buf, start, end);
     if (keepMs === 0) return null;

@@ -1,6 +1,7 @@
 /**
- * The keys that an operation has changed, for clients that watch them, wait for them, subscribe to their events or cache them. Handlers add
- * keys by CommandContext.signalModified; ChangeListeners read them at the end of the operation, before the latches are released.
+ * The keys that an operation has changed, for clients that watch them, wait for them, subscribe to their events or
+ * cache them. Handlers add keys by CommandContext.signalModified; ChangeListeners read them at the end of the
+ * operation, before the latches are released.
  *
  *   bytes   | key | key | key | …      copies, because the arguments of a command in EXEC or a script are overwritten by the next
  *             ^starts[i] ^ends[i]

@@ -1,6 +1,6 @@
 /**
- * A record is a change, written as a command that makes the same change in every replay. All sinks get the same records. The journals are
- * one sink, the replication stream is another.
+ * A record is a change, written as a command that makes the same change in every replay. All sinks get the same
+ * records. The journals are one sink, the replication stream is another.
  *
  *   handler ─► CommandContext: an effect, or the command itself ─► Records ─┬─► JournalSink ─► journals of the shards
  *                                                                           └─► other sinks
@@ -8,7 +8,8 @@
  * To add a sink, extend RecordSink and add it to `recordSinks` (src/engine/dispatch/create-worker.ts); see README.md.
  *
  * Invariant 1: a sink gets the records of a shard in the order of execution, under the latch of that shard.
- * Invariant 2: after the first record of an operation, a sink gets only records of this operation until `publish` or `discard`.
+ * Invariant 2: after the first record of an operation, a sink gets only records of this operation until `publish` or
+ *              `discard`.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -32,18 +33,26 @@ export abstract class RecordSink {
   /** Starts a record on keys of `ks` in database `db`. The caller writes exactly `argc` arguments. */
   abstract start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
 
-  /** Publishes the records as one transaction when the operation ends. Returns true if the reply must wait for the journals of its shards. */
+  /**
+   * Publishes the records as one transaction when the operation ends. Returns true if the reply must wait for the
+   * journals of its shards.
+   */
   abstract publish(ctx: Operation): boolean;
 
   /** Drops the records of an operation that was undone, such as a script that starts again. */
   abstract discard(): void;
 
-  /** Returns true if this sink wants records of this shard. If not, none of the methods below that start or take records is called for it. */
+  /**
+   * Returns true if this sink wants records of this shard. If not, none of the methods below that start or take records
+   * is called for it.
+   */
   wants(_shard: number): boolean {
     return true;
   }
 
-  /** Works like `start` for one record that applies to every shard, such as FLUSHALL. The operation holds all latches. */
+  /**
+   * Works like `start` for one record that applies to every shard, such as FLUSHALL. The operation holds all latches.
+   */
   startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     return this.wants(0) ? this.start(ctx, ctx.spaces[0], db, argc) : NO_WRITER;
   }
@@ -58,24 +67,36 @@ export abstract class RecordSink {
     return true;
   }
 
-  /** Runs when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys corrects its copy. */
+  /**
+   * Runs when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys
+   * corrects its copy.
+   */
   swapped(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): void {}
 
   /** Runs when a command has ended, but only while durability rules exist. The operation may have more commands. */
   endCommand(_ctx: Operation): void {}
 
-  /** Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches. The time is monotonic. */
+  /**
+   * Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches.
+   * The time is monotonic.
+   */
   isBehind(_shard: number, _nowMs: number): boolean {
     return false;
   }
 
-  /** Lets the sink reduce its backlog on this thread. It is called without latches, before a command waits for `isBehind`. */
+  /**
+   * Lets the sink reduce its backlog on this thread. It is called without latches, before a command waits for
+   * `isBehind`.
+   */
   catchUp(_shard: number): void {}
 
   /** Lets the sink get the memory for bytes [start, end) of a long record that will come later. The latch is held. */
   prepare(_shard: number, _start: number, _end: number): void {}
 
-  /** Returns true if records of `bytes` bytes fit. It is called before a command's first change. With `isEstimate` the records may become longer. */
+  /**
+   * Returns true if records of `bytes` bytes fit. It is called before a command's first change. With `isEstimate` the
+   * records may become longer.
+   */
   hasCapacity(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
     return true;
   }

@@ -57,7 +57,9 @@ export class Records {
     this.withStream = stream === null ? sinks : [...sinks, stream];
   }
 
-  /** Adds or removes the stream as a sink. `isStreaming` is true if there are replicas. Call it only between operations. */
+  /**
+   * Adds or removes the stream as a sink. `isStreaming` is true if there are replicas. Call it only between operations.
+   */
   follow(isStreaming: boolean): void {
     this.sinks = isStreaming ? this.withStream : this.withoutStream;
   }
@@ -139,7 +141,9 @@ export class Records {
   }
 }
 
-/** An operation in which the server changes keys by its own decision: expiry, histories. CommandContext implements it. */
+/**
+ * An operation in which the server changes keys by its own decision: expiry, histories. CommandContext implements it.
+ */
 export interface RecordingOperation extends Operation {
   readonly records: Records;
   recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter;

@@ -15,7 +15,10 @@ const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 /** A longer argument goes to the stream from its own buffer, if possible. */
 const COPIED_BYTES = 2 ** 20;
 
-/** Stages the records of an operation in the dialect of the stream, and appends them to the replication stream at `publish`. */
+/**
+ * Stages the records of an operation in the dialect of the stream, and appends them to the replication stream at
+ * `publish`.
+ */
 export class StreamSink extends RecordSink implements RecordWriter {
   /** A script has turned replication off for its next commands (redis.set_repl). */
   isMuted = false;
@@ -35,7 +38,10 @@ export class StreamSink extends RecordSink implements RecordWriter {
     this.log = log;
   }
 
-  /** Returns false while it is muted, and on a replica, which passes on what its master has sent and not its own records. */
+  /**
+   * Returns false while it is muted, and on a replica, which passes on what its master has sent and not its own
+   * records.
+   */
   override wants(): boolean {
     return !this.isMuted && !this.log.follows;
   }
@@ -125,7 +131,10 @@ export class StreamSink extends RecordSink implements RecordWriter {
     this.endArgument();
   }
 
-  /** Returns true if an argument need not be copied. A record that may need another form is read again, so all its bytes must be staged. */
+  /**
+   * Returns true if an argument need not be copied. A record that may need another form is read again, so all its bytes
+   * must be staged.
+   */
   private mayBorrow(buf: Buffer, start: number): boolean {
     if (this.mayBeForeign && isStockPayload(this.name, this.written, buf[start])) this.mayBeForeign = false;
     return !this.mayBeForeign && isLasting(buf);

@@ -1,6 +1,6 @@
 /**
- * Records the current value of a key, or that it does not exist. It is used when the command itself cannot be a record, because it reads keys of
- * other shards (rule "closed records") or keys that are not journalled.
+ * Records the current value of a key, or that it does not exist. It is used when the command itself cannot be a record,
+ * because it reads keys of other shards (rule "closed records") or keys that are not journalled.
  */
 import { NO_EXPIRY, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';

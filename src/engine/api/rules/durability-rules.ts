@@ -1,7 +1,7 @@
 /**
- * Durability by key or database: the setting durability-rule (rule "durability by key"). The first rule that matches a key decides its
- * policy. Without a match, the key has the policy of its shard. Objects never change. Each thread parses the setting again when
- * PROCESS.durabilityRules changes.
+ * Durability by key or database: the setting durability-rule (rule "durability by key"). The first rule that matches a
+ * key decides its policy. Without a match, the key has the policy of its shard. Objects never change. Each thread
+ * parses the setting again when PROCESS.durabilityRules changes.
  */
 
 import { POLICY, type Policy } from '../../../storage/journal/journal-memory.ts';

@@ -1,6 +1,6 @@
 /**
- * Limits of memory for some keys: the setting memory-rule. A key belongs to the first rule that matches it. Objects never change. Each thread
- * parses the setting again when PROCESS.memoryRules changes.
+ * Limits of memory for some keys: the setting memory-rule. A key belongs to the first rule that matches it. Objects
+ * never change. Each thread parses the setting again when PROCESS.memoryRules changes.
  */
 import type { KeyRules } from '../../../storage/keyspace/key-accounts.ts';
 import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';

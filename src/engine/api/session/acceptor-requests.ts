@@ -15,7 +15,10 @@ export interface Asker {
 /** Stands for the session in a request whose reply nobody awaits. */
 export const NO_SESSION = 0;
 
-/** What commands ask the acceptor with `ServerControl.ask`. The client waits for the reply of the handler (src/server/main/acceptor-messages.ts). */
+/**
+ * What commands ask the acceptor with `ServerControl.ask`. The client waits for the reply of the handler
+ * (src/server/main/acceptor-messages.ts).
+ */
 export type CoreRequest =
   /** Runs DEBUG RELOAD, or DEBUG LOADAOF if `loadsAof` is true. */
   | { kind: 'reload'; loadsAof: boolean }
@@ -30,7 +33,10 @@ export type CoreRequest =
   | { kind: 'move-shard'; shard: number; to: number }
   /** Shuts the server down. It gets a reply only if the shutdown is refused. */
   | { kind: 'shutdown'; request: ShutdownRequest }
-  /** Runs CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. It gets its reply when the change is in force on all threads. */
+  /**
+   * Runs CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. It gets its reply when the change is in force on
+   * all threads.
+   */
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
   /** ACL SETUSER has changed a user. The reply comes when no client receives messages that its user may not have. */

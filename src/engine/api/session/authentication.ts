@@ -5,7 +5,10 @@ import type { Session } from './session.ts';
 
 export const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
 
-/** Returns false if the name or password is wrong; the session then stays as it was. `object` is the command that ACL LOG shows for the failure. */
+/**
+ * Returns false if the name or password is wrong; the session then stays as it was. `object` is the command that ACL
+ * LOG shows for the failure.
+ */
 export function authenticate(session: Session, name: string, password: Uint8Array, object: string): boolean {
   const user = session.server.users.find(name);
   if (user === null || !user.isOn || !user.acceptsPassword(password)) {

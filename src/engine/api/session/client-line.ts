@@ -49,7 +49,8 @@ function wholeSeconds(fromMs: number, toMs: number): number {
 }
 
 /**
- * Returns one line of CLIENT LIST, without its line end. Fields for parts that Skein does not have, such as a fixed reply buffer, are 0.
+ * Returns one line of CLIENT LIST, without its line end. Fields for parts that Skein does not have, such as a fixed
+ * reply buffer, are 0.
  */
 export function clientLine(info: ClientInfo, commands: CommandDirectory, nowMs: number): string {
   const capabilities = CAPABILITY_LETTERS.of(info);

@@ -1,4 +1,7 @@
-/** What a feature keeps for one client. A feature creates it on first use, with `Session.addState`; most clients have none. */
+/**
+ * What a feature keeps for one client. A feature creates it on first use, with `Session.addState`; most clients have
+ * none.
+ */
 
 /** Each feature adds the type of its state here, under its own name, by declaration merging. */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
@@ -6,7 +9,10 @@ export interface ClientStates {}
 
 /** The connection asks only these members. The defaults are those of a state that does not matter to it. */
 export abstract class ClientState {
-  /** True while another node answers commands of this client. Those replies need the client to read, so its input is read meanwhile. */
+  /**
+   * True while another node answers commands of this client. Those replies need the client to read, so its input is
+   * read meanwhile.
+   */
   get isProxied(): boolean {
     return false;
   }

@@ -1,8 +1,13 @@
-/** What one connection has run lately: how much, and on which worker's shards. src/server/main moves connections by it. */
+/**
+ * What one connection has run lately: how much, and on which worker's shards. src/server/main moves connections by it.
+ */
 
 /** Commands that one estimate needs. */
 const SAMPLE_COMMANDS = 32;
-/** A worker is the home of a connection if it owns the shards of this share of its commands, in this many estimates in a row. */
+/**
+ * A worker is the home of a connection if it owns the shards of this share of its commands, in this many estimates in a
+ * row.
+ */
 const HOME_SHARE = 0.75;
 const HOME_ESTIMATES = 3;
 export const NO_HOME = -1;

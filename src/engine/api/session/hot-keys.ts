@@ -1,7 +1,8 @@
 /**
- * HOTKEYS: which keys take most time or traffic. While it is off, nothing happens; while it is on, connections report each command here
- * (`begin`, `end`), as they otherwise do for large messages only. From `SAMPLE 256` on they report nothing: the commands that are timed
- * anyway are enough (src/engine/dispatch/load-samples.ts), and the totals are estimates.
+ * HOTKEYS: which keys take most time or traffic. While it is off, nothing happens; while it is on, connections report
+ * each command here (`begin`, `end`), as they otherwise do for large messages only. From `SAMPLE 256` on they report
+ * nothing: the commands that are timed anyway are enough (src/engine/dispatch/load-samples.ts), and the totals are
+ * estimates.
  *
  * Invariant: after a change of `control`, the epoch of the settings changes, so that all workers call refresh().
  */

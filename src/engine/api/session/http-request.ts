@@ -1,6 +1,6 @@
 /**
- * Protects against web pages that make a browser send an HTTP request with commands in its body to a port of the browser's machine. The
- * first lines of the request end the connection, before any command in the body runs.
+ * Protects against web pages that make a browser send an HTTP request with commands in its body to a port of the
+ * browser's machine. The first lines of the request end the connection, before any command in the body runs.
  */
 
 import type { Args } from '../../../resp/args.ts';

@@ -13,10 +13,16 @@ import { INVALID_KEYS, keysWithSpecs, specPositions } from '../spec/command-keys
 import { FLAG, type KeySpec } from '../spec/spec.ts';
 import type { Session } from './session.ts';
 
-/** What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY does. */
+/**
+ * What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY
+ * does.
+ */
 export const DENIED = { database: 1, command: 2, key: 3, channel: 4, unnamedKeys: 5 } as const;
 
-/** The result of `findDenial` if everything is allowed. Other results have one of DENIED, and the index of the argument that is not allowed. */
+/**
+ * The result of `findDenial` if everything is allowed. Other results have one of DENIED, and the index of the argument
+ * that is not allowed.
+ */
 export const ALLOWED = 0;
 const PER_REASON = 2 ** 32;
 /** Commands of these categories use the selected database even without keys, as in Valkey. */
@@ -27,7 +33,10 @@ export function deniedPart(denial: number): number {
   return Math.floor(denial / PER_REASON);
 }
 
-/** Returns the index of the refused key, channel or database in a result of `findDenial`. It is 0 for a database that no argument names. */
+/**
+ * Returns the index of the refused key, channel or database in a result of `findDenial`. It is 0 for a database that no
+ * argument names.
+ */
 export function deniedArgument(denial: number): number {
   return denial % PER_REASON;
 }
@@ -46,8 +55,8 @@ export function aclCatalog({ byId }: CommandDirectory): CommandCatalog {
 }
 
 /**
- * Returns ALLOWED, or what is denied. If several selectors refuse the command, the result is that of the one which allows most of it, as in Redis.
- * `db` is the database that is selected when the command runs.
+ * Returns ALLOWED, or what is denied. If several selectors refuse the command, the result is that of the one which
+ * allows most of it, as in Redis. `db` is the database that is selected when the command runs.
  */
 export function findDenial(user: User, command: CommandInfo, args: Args, db: number): number {
   const { selectors } = user;
@@ -60,12 +69,18 @@ export function findDenial(user: User, command: CommandInfo, args: Args, db: num
   return closest;
 }
 
-/** Returns true if the user may run the command. Every path on which a command can run asks this function or `findDenial`. */
+/**
+ * Returns true if the user may run the command. Every path on which a command can run asks this function or
+ * `findDenial`.
+ */
 export function mayRun(user: User, command: CommandInfo, args: Args, db: number): boolean {
   return user.isUnrestricted || findDenial(user, command, args, db) === ALLOWED;
 }
 
-/** Returns true if one selector allows both the command and the bits `use` of KEY_USE for all keys that have one of the prefixes. */
+/**
+ * Returns true if one selector allows both the command and the bits `use` of KEY_USE for all keys that have one of the
+ * prefixes.
+ */
 export function mayUsePrefixes(
   user: User,
   command: CommandInfo,
@@ -80,7 +95,10 @@ export function mayUsePrefixes(
   );
 }
 
-/** Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the arguments name. */
+/**
+ * Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the
+ * arguments name.
+ */
 export function findDryRunDenial(user: User, command: CommandInfo, args: Args, db: number): number {
   const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args, db);
   return deniedPart(denial) === DENIED.unnamedKeys ? ALLOWED : denial;
@@ -112,7 +130,10 @@ function selectorDenial(user: User, selector: Selector, command: CommandInfo, ar
   return channel > 0 ? DENIED.channel * PER_REASON + channel : ALLOWED;
 }
 
-/** Returns the index of the argument that names a database that is not allowed, 0 if no argument names it, or -1 if all are allowed. */
+/**
+ * Returns the index of the argument that names a database that is not allowed, 0 if no argument names it, or -1 if all
+ * are allowed.
+ */
 function deniedDatabase(databases: DatabaseSet, { spec, categoryBits }: CommandInfo, args: Args, db: number): number {
   if (spec.databases === 'all') return 0;
   if (spec.databases === 'arguments') {
@@ -137,7 +158,10 @@ function isRealKey({ flags }: KeySpec): boolean {
   return !flags.includes('not_key');
 }
 
-/** Returns the database that a client has after this command, if it had `db` before. It tells where the later commands of a transaction will run. */
+/**
+ * Returns the database that a client has after this command, if it had `db` before. It tells where the later commands
+ * of a transaction will run.
+ */
 export function databaseAfter({ server }: Session, command: CommandInfo, args: Args, db: number): number {
   if (command.fullName !== 'select' || server.placement?.splitsBySlot) return db;
   const chosen = numberAt(args, 1);
@@ -199,7 +223,9 @@ function deniedChannel(selector: Selector, { spec }: CommandInfo, args: Args): n
   return 0;
 }
 
-/** Returns why the command is refused. With `args` the text also names the key, channel or database, as ACL DRYRUN does. */
+/**
+ * Returns why the command is refused. With `args` the text also names the key, channel or database, as ACL DRYRUN does.
+ */
 export function denialText(user: User, command: CommandInfo, denial: number, args: Args | null): string {
   const part = deniedPart(denial);
   if (part === DENIED.command) return `User ${user.name} has no permissions to run the '${command.shownName}' command`;

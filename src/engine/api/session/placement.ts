@@ -1,8 +1,10 @@
 /**
- * Decides which commands, shards and keys this node may serve when it shares the data with other nodes. A process has at most one
- * implementation, so V8 can inline the calls. A single server has none; the defaults below say how it behaves.
+ * Decides which commands, shards and keys this node may serve when it shares the data with other nodes. A process has
+ * at most one implementation, so V8 can inline the calls. A single server has none; the defaults below say how it
+ * behaves.
  *
- * A verdict holds while the state word stays the same (rule "decide under the latch"). In all methods, `bits` is that word.
+ * A verdict holds while the state word stays the same (rule "decide under the latch"). In all methods, `bits` is that
+ * word.
  */
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -15,9 +17,15 @@ export interface LocalSlots {
   hasAllKeys(slot: number): boolean;
 }
 
-/** Connects a reader of the replication stream with the node that has the stream. That node's bytes go to the client unchanged. */
+/**
+ * Connects a reader of the replication stream with the node that has the stream. That node's bytes go to the client
+ * unchanged.
+ */
 export interface StreamTunnel {
-  /** Sends a command that has no reply, or an empty line if there are no words. It is dropped if the other node does not read. */
+  /**
+   * Sends a command that has no reply, or an empty line if there are no words. It is dropped if the other node does not
+   * read.
+   */
   send(words: readonly string[]): void;
   /** Goes on after output of the client has left. */
   continue(): void;
@@ -34,15 +42,18 @@ export abstract class Placement {
   // ---- requests
 
   /**
-   * Sees each command first, also one that MULTI will queue. `command` is null if it is unknown. Returns RUN, BUSY or CONFIRM (both make
-   * it wait), REDIRECT, or, if it has taken the command over, ANSWERED, PARKED or LATER.
+   * Sees each command first, also one that MULTI will queue. `command` is null if it is unknown. Returns RUN, BUSY or
+   * CONFIRM (both make it wait), REDIRECT, or, if it has taken the command over, ANSWERED, PARKED or LATER.
    */
   abstract arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict;
 
   /** Notes that the client's command has been parked, and is about to arrive again. */
   repeat(_session: Session): void {}
 
-  /** Sees a command of the right form just before it runs, if the state word has gate bits. Returns RUN, ANSWERED or PARKED. */
+  /**
+   * Sees a command of the right form just before it runs, if the state word has gate bits. Returns RUN, ANSWERED or
+   * PARKED.
+   */
   admit(_session: Session, _command: CommandInfo, _args: Args, _bits: number): Verdict {
     return RUN;
   }
@@ -64,8 +75,8 @@ export abstract class Placement {
   }
 
   /**
-   * Notes that a script begins. `slot` is that of its declared keys, or -1; with `mayCross` it may use other slots too. `latch` adds a shard to the
-   * script, and returns false if the script starts again.
+   * Notes that a script begins. `slot` is that of its declared keys, or -1; with `mayCross` it may use other slots too.
+   * `latch` adds a shard to the script, and returns false if the script starts again.
    */
   beginScript(_slot: number, _mayCross: boolean, _latch: (shard: number) => boolean): void {}
 
@@ -74,14 +85,17 @@ export abstract class Placement {
     return null;
   }
 
-  /** Returns the error for commands that add data (the flag `denyoom`), or null. It may refuse only while STATE.asksPlacement is set. */
+  /**
+   * Returns the error for commands that add data (the flag `denyoom`), or null. It may refuse only while
+   * STATE.asksPlacement is set.
+   */
   refuseGrowth(): string | null {
     return null;
   }
 
   /**
-   * Sends `commands` in the client's name to the node that has the replication stream. The client gets the first error, or all that follows the
-   * last command. Returns null if no other node is known to have the stream.
+   * Sends `commands` in the client's name to the node that has the replication stream. The client gets the first error,
+   * or all that follows the last command. Returns null if no other node is known to have the stream.
    */
   openTunnel(_session: Session, _commands: readonly (readonly string[])[]): StreamTunnel | null {
     return null;
@@ -92,7 +106,10 @@ export abstract class Placement {
 
   // ---- data
 
-  /** True if keys are spread over nodes by hash slot. Then there is only database 0, and a command must name all its keys. */
+  /**
+   * True if keys are spread over nodes by hash slot. Then there is only database 0, and a command must name all its
+   * keys.
+   */
   get splitsBySlot(): boolean {
     return false;
   }
@@ -112,7 +129,9 @@ export abstract class Placement {
     return true;
   }
 
-  /** Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch. */
+  /**
+   * Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch.
+   */
   leads(_shard: number): boolean {
     return true;
   }

@@ -17,7 +17,10 @@ export interface ReadViewTable {
 export interface ReadView {
   /** The moment that it shows, in unix ms. */
   readonly atMs: number;
-  /** Returns the entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one with a copy. */
+  /**
+   * Returns the entry that a key had, or 0. Sets `ctx.ks` to the keyspace of the entry: the shard's, or a private one
+   * with a copy.
+   */
   find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number;
   table(shard: number, db: number): ReadViewTable;
   /** Returns true if the key may differ now from what `find` returns. */

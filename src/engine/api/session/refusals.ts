@@ -14,8 +14,8 @@ const COUNTERS: Readonly<Record<RefusalReason, CounterName>> = {
 };
 
 /**
- * Counts a refusal and adds it to ACL LOG. `object` is the command, key, channel or database, in latin1. `user` is the name with which the client has tried to
- * authenticate.
+ * Counts a refusal and adds it to ACL LOG. `object` is the command, key, channel or database, in latin1. `user` is the
+ * name with which the client has tried to authenticate.
  */
 export function recordRefusal(
   session: Session,

@@ -7,8 +7,8 @@ import type { Session } from './session.ts';
 /** No method waits for another thread (rule "no handler waits for a thread"). */
 export interface ServerControl {
   /**
-   * Sends a request to the acceptor and parks the session, which gets its reply when the acceptor has answered. The command needs the flag
-   * noscript. `onError` runs first if the reply is an error.
+   * Sends a request to the acceptor and parks the session, which gets its reply when the acceptor has answered. The
+   * command needs the flag noscript. `onError` runs first if the reply is an error.
    */
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void;
   /** Returns the error for PING while another thread is stuck, or null. */

@@ -37,7 +37,10 @@ import { endTransaction, newTransaction, type Transaction } from './transaction.
 import type { UserKeeper } from './user-keeper.ts';
 import type { BlockedCommand, SplicedReply, WaitingClients, WatchedKey, WatchedKeys } from './waiting.ts';
 
-/** What commands can use of their thread and of the server. One object per thread. Everything that INFO shows is declared by InfoSource. */
+/**
+ * What commands can use of their thread and of the server. One object per thread. Everything that INFO shows is
+ * declared by InfoSource.
+ */
 export interface ServerContext extends InfoSource {
   readonly commands: CommandDirectory;
   readonly control: ServerControl;
@@ -70,7 +73,10 @@ export interface ServerContext extends InfoSource {
   readonly topology: TopologyTable;
   /** It is null on a server that has all its data alone. */
   placement: Placement | null;
-  /** Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of their transaction. */
+  /**
+   * Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of
+   * their transaction.
+   */
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
   readonly thread: number;
@@ -130,7 +136,10 @@ export class Session implements Listener {
   isTls = false;
   /** The user that the client's certificate has named (tls-auth-clients-user). */
   certifiedUser: User | null = null;
-  /** The node to whose port the client has connected (NodePorts). It stays at that node's worker. It is -1 for other ports. */
+  /**
+   * The node to whose port the client has connected (NodePorts). It stays at that node's worker. It is -1 for other
+   * ports.
+   */
   nodePort = -1;
   createdMs = 0;
   /** Monotonic ms when the batch began (Clock.monotonicMs). */
@@ -144,9 +153,14 @@ export class Session implements Listener {
   noEvict = false;
   noTouch = false;
   closeAfterReply = false;
-  /** Rights that the calls inside its scripts need besides those of `user`. It is null if there are no further limits. */
+  /**
+   * Rights that the calls inside its scripts need besides those of `user`. It is null if there are no further limits.
+   */
   scriptUser: User | null = null;
-  /** The connection carries the stream of changes. It has no output limit of its own, and its commands pass in every state. */
+  /**
+   * The connection carries the stream of changes. It has no output limit of its own, and its commands pass in every
+   * state.
+   */
   readsStream = false;
   /** What features keep for this client, by name and as a list. */
   readonly states: ClientStates = {};
@@ -311,13 +325,19 @@ export class Session implements Listener {
     this.server.clients.setQueued(this.record, -1, 0);
   }
 
-  /** CONFIG SET in EXEC calls this instead of ServerControl.settingsChanged. `undo` restores the old values if the new ones fail. */
+  /**
+   * CONFIG SET in EXEC calls this instead of ServerControl.settingsChanged. `undo` restores the old values if the new
+   * ones fail.
+   */
   deferSettings(names: readonly string[], undo: () => void = () => {}): null {
     this.changedSettings.push({ names, undo });
     return null;
   }
 
-  /** Applies the deferred settings, after EXEC has released its latches. Errors are logged, because CONFIG SET has already replied. */
+  /**
+   * Applies the deferred settings, after EXEC has released its latches. Errors are logged, because CONFIG SET has
+   * already replied.
+   */
   applyDeferredSettings(): void {
     if (this.changedSettings.length === 0) return;
     const { control } = this.server;

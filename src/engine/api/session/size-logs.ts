@@ -1,6 +1,6 @@
 /**
- * The logs of large requests and large replies (COMMANDLOG), as SLOWLOG is that of slow commands. The caller compares sizes with the limits
- * first, for a whole batch if possible, so that commands of usual size cost nothing.
+ * The logs of large requests and large replies (COMMANDLOG), as SLOWLOG is that of slow commands. The caller compares
+ * sizes with the limits first, for a whole batch if possible, so that commands of usual size cost nothing.
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Args } from '../../../resp/args.ts';

@@ -7,7 +7,8 @@
  * Queueing creates no object per command, and hashes the key only once.
  *
  * Invariant 1: chunks never move, so a loaded command stays valid while others are queued.
- * Invariant 2: after `endTransaction` the caller keeps no reference to the transaction or its bytes, because both are reused.
+ * Invariant 2: after `endTransaction` the caller keeps no reference to the transaction or its bytes, because both are
+ *              reused.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -49,7 +50,10 @@ export class Transaction {
   readonly shards = new Uint8Array(MAX_SHARDS);
   /** A command was refused, so EXEC fails (EXECABORT). */
   aborted = false;
-  /** The errors of commands that the client's own node has rejected, by index in `commands`. These commands only keep their positions. */
+  /**
+   * The errors of commands that the client's own node has rejected, by index in `commands`. These commands only keep
+   * their positions.
+   */
   rejected: Map<number, string> | null = null;
   /** The database of the last queued SELECT, or -1. */
   db = -1;

@@ -10,7 +10,10 @@ export type UserChange =
 
 /** While a server has a keeper, commands change no user themselves. */
 export interface UserKeeper {
-  /** Carries out a change outside MULTI, closes the connections that it revokes, and answers the session later. `onError` runs before an error reply. */
+  /**
+   * Carries out a change outside MULTI, closes the connections that it revokes, and answers the session later.
+   * `onError` runs before an error reply.
+   */
   change(session: Session, change: UserChange, onError?: () => void): void;
   /** Called when the present users have been written to the file from which the next start reads them. */
   recordSaved(): void;

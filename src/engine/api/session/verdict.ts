@@ -1,8 +1,14 @@
-/** What has become of a command, or what is to become of it. Every step from the connection to the executor returns one of these. */
+/**
+ * What has become of a command, or what is to become of it. Every step from the connection to the executor returns one
+ * of these.
+ */
 
 /** The command has run, and its reply is in the reply buffer. It has not been counted yet. */
 export const DONE = 0;
-/** Nothing has happened, and the command must wait: a latch is busy, a key is locked, a shard is ahead of the clock, or its slot is held. */
+/**
+ * Nothing has happened, and the command must wait: a latch is busy, a key is locked, a shard is ahead of the clock, or
+ * its slot is held.
+ */
 export const BUSY = 1;
 /** Nothing has happened, because the state of the server has changed since the gate. */
 export const GATE = 2;

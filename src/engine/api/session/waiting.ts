@@ -1,6 +1,6 @@
 /**
- * What a client can be waiting for between two commands, as handlers see it: keys or journals (BLPOP, WAITAOF), watched keys, missing
- * elements of a reply of EXEC. src/engine/dispatch implements it.
+ * What a client can be waiting for between two commands, as handlers see it: keys or journals (BLPOP, WAITAOF), watched
+ * keys, missing elements of a reply of EXEC. src/engine/dispatch implements it.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -33,7 +33,10 @@ export interface BlockedCommand {
   readonly timedOut: (reply: ReplyWriter) => void;
   /** After the timeout the command runs again, instead of `timedOut`. */
   readonly runsAgain: boolean;
-  /** The journal positions of WAITAOF, which are checked after each sync. It is null if the command waits for keys, or only for its timeout. */
+  /**
+   * The journal positions of WAITAOF, which are checked after each sync. It is null if the command waits for keys, or
+   * only for its timeout.
+   */
   readonly awaited: AwaitedJournals | null;
   /** The end of the timeout in monotonic ms, or Infinity. */
   deadlineMs: number;
@@ -44,9 +47,10 @@ export interface BlockedCommand {
 /** The blocked clients of this thread (rule "serve before release"). */
 export interface WaitingClients {
   /**
-   * Blocks a client until one of the keys first … first + keys - 1 of `args` is ready. The latches of all these keys must be held. `args`
-   * has the arguments of the running command, or others that replace them when it runs again. A `timeoutMs` of 0 means no timeout; with `runsAgain`
-   * the command runs again after the timeout. Returns false if the memory is full.
+   * Blocks a client until one of the keys first … first + keys - 1 of `args` is ready. The latches of all these keys
+   * must be held. `args` has the arguments of the running command, or others that replace them when it runs again. A
+   * `timeoutMs` of 0 means no timeout; with `runsAgain` the command runs again after the timeout. Returns false if the
+   * memory is full.
    */
   block(
     ctx: Operation,
@@ -58,7 +62,10 @@ export interface WaitingClients {
     timeoutMs: number,
     runsAgain: boolean,
   ): boolean;
-  /** Blocks a client that waits for no key (WAIT, WAITAOF): until `awaited` is durable or the timeout ends. `answer` writes the reply. */
+  /**
+   * Blocks a client that waits for no key (WAIT, WAITAOF): until `awaited` is durable or the timeout ends. `answer`
+   * writes the reply.
+   */
   blockUntil(
     session: Session,
     args: Args,
@@ -96,15 +103,15 @@ export interface WatchedKeys {
 /** A reply of EXEC with gaps, because some of its commands are answered by other threads. */
 export interface SplicedReply {
   /**
-   * Notes that the next answer is a deferred one (Session.isDeferred). These keep their order, and so do all others, but one kind can overtake the
-   * other.
+   * Notes that the next answer is a deferred one (Session.isDeferred). These keep their order, and so do all others,
+   * but one kind can overtake the other.
    */
   expectDeferred(): void;
   /** Puts an answer into the next gap of its kind. Returns the whole reply, or null while gaps remain. */
   fill(answer: Buffer): Buffer | null;
   /**
-   * The complete reply begins at `start` of the reply buffer. Registers the writes that it shows, so that it waits for them (rule "durable
-   * before visible").
+   * The complete reply begins at `start` of the reply buffer. Registers the writes that it shows, so that it waits for
+   * them (rule "durable before visible").
    */
   show(start: number): void;
 }

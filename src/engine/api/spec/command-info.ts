@@ -1,4 +1,6 @@
-/** What all parts of the server may know of a command at run time. Only the dispatcher needs its handlers (command.ts). */
+/**
+ * What all parts of the server may know of a command at run time. Only the dispatcher needs its handlers (command.ts).
+ */
 
 import type { Args } from '../../../resp/args.ts';
 import { GATE_BITS, READ_GATE_BITS } from '../../../storage/shard/shared-memory.ts';
@@ -45,7 +47,10 @@ export abstract class CommandInfo {
   readonly oneKey: boolean;
   /** True if its key arguments only stand for slots, as shard channels do. */
   readonly namesNoKeys: boolean;
-  /** What it does with its only key, as bits of KEY_USE. It is -1 if that depends on the arguments, or if there is not exactly one key. */
+  /**
+   * What it does with its only key, as bits of KEY_USE. It is -1 if that depends on the arguments, or if there is not
+   * exactly one key.
+   */
   readonly onlyKeyUse: number;
   /** It is never forwarded to another thread. */
   readonly runsOnClientThread: boolean;
@@ -64,7 +69,10 @@ export abstract class CommandInfo {
   subcommands: NameTable<this> | null = null;
   /** Clients use another name (rename-command). */
   isRenamed = false;
-  /** Its name is enough to find it: it has no subcommands and no new name. So CommandTable can remember it as the last command. */
+  /**
+   * Its name is enough to find it: it has no subcommands and no new name. So CommandTable can remember it as the last
+   * command.
+   */
   isKnownByName: boolean;
 
   constructor(spec: CommandFacts, id: number, parent: CommandInfo | null) {
@@ -129,7 +137,10 @@ export interface CommandDirectory {
   byName(fullName: string): CommandInfo | null;
 }
 
-/** Returns bits of KEY_USE, or 0 if the command only tells whether a key exists or how long it is. Then any right for the key is enough. */
+/**
+ * Returns bits of KEY_USE, or 0 if the command only tells whether a key exists or how long it is. Then any right for
+ * the key is enough.
+ */
 export function keyUseOf(flags: readonly KeyFlag[]): number {
   const isWritten = flags.some((flag) => flag === 'update' || flag === 'insert' || flag === 'delete');
   return (flags.includes('access') ? KEY_USE.read : 0) | (isWritten ? KEY_USE.write : 0);
@@ -152,7 +163,10 @@ function categoryBit(spec: CommandFacts, name: string): number {
   return 1 << bit;
 }
 
-/** Returns first, last and step of the key arguments, as older clients expect them. `movable` means that they do not describe all keys. */
+/**
+ * Returns first, last and step of the key arguments, as older clients expect them. `movable` means that they do not
+ * describe all keys.
+ */
 function legacyKeys(keys: readonly KeySpec[]): { first: number; last: number; step: number; movable: boolean } {
   const none = { first: 0, last: 0, step: 0 };
   if (keys.length === 0) return { ...none, movable: false };

@@ -8,8 +8,8 @@ import type { KeySpec } from './spec.ts';
 export const INVALID_KEYS = -1;
 
 /**
- * Writes the indexes of all key arguments into `out` (at least args.count elements), in order of the specs. Returns their number, or
- * INVALID_KEYS.
+ * Writes the indexes of all key arguments into `out` (at least args.count elements), in order of the specs. Returns
+ * their number, or INVALID_KEYS.
  */
 export function keyPositions(command: CommandInfo, args: Args, out: Int32Array): number {
   const own = command.spec.findKeys;
@@ -35,7 +35,8 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
   const find = spec.find;
   if (find.kind === 'range') {
     last = find.last >= 0 ? first + find.last : args.count + find.last;
-    // A limit n > 1 means that only the first n-th part of the remaining arguments are keys (XREAD STREAMS k1 k2 id1 id2).
+    // A limit n > 1 means that only the first n-th part of the remaining arguments are keys (XREAD STREAMS k1 k2 id1
+    // id2).
     if (find.last < 0 && find.limit > 1) last = first + Math.floor((args.count - first) / find.limit) + find.last;
   } else {
     const at = first + find.keynumIndex;
@@ -50,7 +51,10 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
   return found;
 }
 
-/** Returns the index of the argument after the keyword, or -1. The search starts at `begin`, and goes backwards if that is negative. */
+/**
+ * Returns the index of the argument after the keyword, or -1. The search starts at `begin`, and goes backwards if that
+ * is negative.
+ */
 function behindKeyword(args: Args, begin: number, lowerAscii: string): number {
   const last = args.count - 2;
   if (begin > 0) {
@@ -67,7 +71,10 @@ export interface KeyPosition {
   readonly spec: KeySpec;
 }
 
-/** Returns the key arguments with their specs, sorted by spec, or null if the arguments are not valid or there are no keys. */
+/**
+ * Returns the key arguments with their specs, sorted by spec, or null if the arguments are not valid or there are no
+ * keys.
+ */
 export function keysWithSpecs(command: CommandInfo, args: Args): KeyPosition[] | null {
   const all = new Int32Array(args.count);
   const count = keyPositions(command, args, all);

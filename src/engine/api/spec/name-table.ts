@@ -8,8 +8,8 @@ const NO_NAME = new Uint8Array(0);
 /**
  * Finds commands by name, ignoring case, without making a string.
  *
- * Names of up to 8 letters, which most commands have, are compared as two words of bytes with bit 5 set. For letters this is exactly a
- * comparison that ignores case. Other names are compared byte by byte.
+ * Names of up to 8 letters, which most commands have, are compared as two words of bytes with bit 5 set. For letters
+ * this is exactly a comparison that ignores case. Other names are compared byte by byte.
  */
 export class NameTable<Command extends { readonly spec: { readonly name: string } }> {
   readonly commands: readonly Command[];

@@ -30,7 +30,10 @@ export function isSecretArgument(command: CommandInfo, args: Args, arg: number):
   }
 }
 
-/** Returns true if argument `arg` is one of the `count` arguments after the option `word`, which can occur from argument `first` on. */
+/**
+ * Returns true if argument `arg` is one of the `count` arguments after the option `word`, which can occur from argument
+ * `first` on.
+ */
 function isBehind(args: Args, arg: number, word: string, first: number, count: number): boolean {
   for (let i = Math.max(first, arg - count); i < arg; i++) if (args.equalsIgnoreCase(i, word)) return true;
   return false;

@@ -1,4 +1,6 @@
-/** The facts of a command: checks before it runs, routing, ACL categories, statistics and COMMAND DOCS follow from them. */
+/**
+ * The facts of a command: checks before it runs, routing, ACL categories, statistics and COMMAND DOCS follow from them.
+ */
 
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -53,8 +55,8 @@ export interface KeySpec {
   /** Index of the first key argument; the command name is 0. With `keyword` it is where the search for it begins. */
   begin: number;
   /**
-   * The keys follow the first argument that equals this word. A negative `begin` searches backwards, from that many arguments before the
-   * end.
+   * The keys follow the first argument that equals this word. A negative `begin` searches backwards, from that many
+   * arguments before the end.
    */
   keyword?: string;
   find:
@@ -88,8 +90,8 @@ export type CommandGroup =
   | keyof FeatureCommandGroups;
 
 /**
- * Which shards a command latches: those of its keys (default), all (FLUSHALL, KEYS, DBSIZE …), or 'chosen': `shardChoice` decides by the
- * arguments.
+ * Which shards a command latches: those of its keys (default), all (FLUSHALL, KEYS, DBSIZE …), or 'chosen':
+ * `shardChoice` decides by the arguments.
  */
 export type Reach = 'keys' | 'all' | 'chosen';
 /** Results of `shardChoice` besides a shard number: all shards, or those of the keys. */
@@ -111,9 +113,9 @@ export interface CommandDocArgument {
 }
 
 /**
- * The type of a command's RESP3 reply as a JavaScript value, in TypeScript: `'S | null'`, `'[cursor: S, keys: S[]]'`. `S` is a bulk string, and
- * `Reply<S>` anything. If it depends on the arguments, there is a type for each option or parameter of the method that changes it, in the order of
- * their precedence, and last one under the name `otherwise`.
+ * The type of a command's RESP3 reply as a JavaScript value, in TypeScript: `'S | null'`, `'[cursor: S, keys: S[]]'`.
+ * `S` is a bulk string, and `Reply<S>` anything. If it depends on the arguments, there is a type for each option or
+ * parameter of the method that changes it, in the order of their precedence, and last one under the name `otherwise`.
  */
 export type ResultType = string | Readonly<Record<string, string>>;
 
@@ -124,7 +126,10 @@ export interface CommandFacts {
   arity: number;
   flags: FlagName[];
   keys: KeySpec[];
-  /** ACL categories without '@'. Those that follow from flags (write, read, fast, slow, admin, dangerous …) are added automatically. */
+  /**
+   * ACL categories without '@'. Those that follow from flags (write, read, fast, slow, admin, dangerous …) are added
+   * automatically.
+   */
   acl: string[];
   since: string;
   group: CommandGroup;
@@ -134,7 +139,10 @@ export interface CommandFacts {
   summary: string;
   complexity: string;
   arguments?: CommandDocArgument[];
-  /** The type of its method's result in `server.db`, if it is a feature's command. Those of the core are in src/commands/command-results.ts. */
+  /**
+   * The type of its method's result in `server.db`, if it is a feature's command. Those of the core are in
+   * src/commands/command-results.ts.
+   */
   result?: ResultType;
   tips?: string[];
   history?: [version: string, change: string][];
@@ -143,27 +151,35 @@ export interface CommandFacts {
   replacedBy?: string;
   docFlags?: ('deprecated' | 'syscmd')[];
   reach?: Reach;
-  /** Returns the one shard that this call latches, or a SHARD_CHOICE, if the reach is 'chosen'. It runs before the latches are taken. */
+  /**
+   * Returns the one shard that this call latches, or a SHARD_CHOICE, if the reach is 'chosen'. It runs before the
+   * latches are taken.
+   */
   shardChoice?: (args: Args, spaces: readonly Keyspace[], db: number, shardOfSlot: Uint8Array) => number;
   /** Returns the flags that apply with these arguments, for keys with `variable_flags`. */
   keyUse?: (args: Args) => KeyFlag[];
   /** Arguments that are names of channels, or of patterns of channels. The user must be allowed to use them. */
   channels?: 'first' | 'all' | 'patterns';
   /**
-   * Returns the error for users who may not read all keys, if the command reads keys that its arguments do not name (SORT … BY). Otherwise it returns
-   * null.
+   * Returns the error for users who may not read all keys, if the command reads keys that its arguments do not name
+   * (SORT … BY). Otherwise it returns null.
    */
   readsUnnamedKeys?: (args: Args) => string | null;
   /**
-   * The databases that the user must be allowed to use: all of them, those whose numbers are the arguments, or the selected one. Without it, a
-   * command needs the selected one if it has keys or one of the categories keyspace, read and write, and also its `otherDatabase`.
+   * The databases that the user must be allowed to use: all of them, those whose numbers are the arguments, or the
+   * selected one. Without it, a command needs the selected one if it has keys or one of the categories keyspace, read
+   * and write, and also its `otherDatabase`.
    */
   databases?: 'all' | 'arguments' | 'selected';
-  /** Replaces `keys` where they are not exact: writes the indexes of the key arguments into `out` and returns their number. */
+  /**
+   * Replaces `keys` where they are not exact: writes the indexes of the key arguments into `out` and returns their
+   * number.
+   */
   findKeys?: (args: Args, out: Int32Array) => number;
   /**
-   * Arguments that the command stores unchanged as string values: the first, and the step to the next (0: only one). Each belongs to the
-   * only key, or to the key before it. Long ones are copied to the shard before the command runs (large-values.ts).
+   * Arguments that the command stores unchanged as string values: the first, and the step to the next (0: only one).
+   * Each belongs to the only key, or to the key before it. Long ones are copied to the shard before the command runs
+   * (large-values.ts).
    */
   storedValues?: {
     first: number;
@@ -171,20 +187,31 @@ export interface CommandFacts {
     /** Returns true if they replace the strings of their keys without a condition. */
     replaces?(args: Args): boolean;
   };
-  /** The argument with a DUMP payload for its only key. A long one is read in steps before the command runs (CommandContext.build). */
+  /**
+   * The argument with a DUMP payload for its only key. A long one is read in steps before the command runs
+   * (CommandContext.build).
+   */
   payloadArg?: number;
-  /** Makes `payloadArg` an argument of another format. It is called for a long one before the first step, without latches. */
+  /**
+   * Makes `payloadArg` an argument of another format. It is called for a long one before the first step, without
+   * latches.
+   */
   payloadSource?: (args: Args) => ValueSource;
   /**
-   * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this reply even if the
-   * journal cannot be written; other writes then reply with an error.
+   * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this
+   * reply even if the journal cannot be written; other writes then reply with an error.
    */
   handsOut?: true;
-  /** No other server can run its records, or effects with its name. The replication stream wraps them (wrapped-records.ts). */
+  /**
+   * No other server can run its records, or effects with its name. The replication stream wraps them
+   * (wrapped-records.ts).
+   */
   isWrapped?: true;
   /** It only removes and needs no memory: it runs even if the shard is full. */
   freesOnly?: true;
-  /** To run again for a blocked client, the command needs the shards of all its keys, not only that of the changed key. */
+  /**
+   * To run again for a blocked client, the command needs the shards of all its keys, not only that of the changed key.
+   */
   needsAllKeys?: true;
   /** It is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
   runsOnClientThread?: true;
@@ -196,21 +223,33 @@ export interface CommandFacts {
   runsTransaction?: true;
   /** After MULTI it is not queued: it runs at once, ends the transaction, or is an error. */
   duringMulti?: 'runs' | 'ends' | 'refused';
-  /** It runs even on the thread that is running a slow script. Other commands with `allow_busy` wait there until the script ends. */
+  /**
+   * It runs even on the thread that is running a slow script. Other commands with `allow_busy` wait there until the
+   * script ends.
+   */
   duringScript?: true;
   /** RESP2 clients may send it while they have subscriptions. */
   forSubscribers?: true;
   /** While writes are refused, it replies with their error: clients use it to check the server (PING). */
   reportsDiskErrors?: true;
-  /** It reads the replication stream. So it needs the node that has one, and its reply shows data although it uses no shard. */
+  /**
+   * It reads the replication stream. So it needs the node that has one, and its reply shows data although it uses no
+   * shard.
+   */
   showsStream?: true;
   /** CLIENT CACHING still applies to the command after this one. */
   keepsCachingChoice?: true;
   /** It takes a few microseconds for data of any size: only a sample of the calls is timed, as with the flag `fast`. */
   isQuick?: true;
-  /** It treats each key alike (DEL, MSET), so its record can be split by keys. The number of arguments per key, the key included. */
+  /**
+   * It treats each key alike (DEL, MSET), so its record can be split by keys. The number of arguments per key, the key
+   * included.
+   */
   argumentsPerKey?: 1 | 2 | 3;
-  /** Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the client's own. */
+  /**
+   * Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the
+   * client's own.
+   */
   otherDatabase?: { key: number; number: (args: Args) => number };
   /** Subcommands, with their short names: 'get', not 'config|get'. */
   subcommands?: readonly CommandFacts[];

@@ -1,16 +1,17 @@
 /**
- * Several commands that run as one: EXEC and scripts. The latches of all shards come first, then the commands, then one transaction in the
- * journal.
+ * Several commands that run as one: EXEC and scripts. The latches of all shards come first, then the commands, then one
+ * transaction in the journal.
  *
  *   beginCollecting, collect … ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches where nothing was changed
  *
  * `ctx.held` are the shards of the running command, `latched` those of the batch. One object per thread.
  *
- * Invariant 1: until latchCollected returns DONE no latch is held. After BUSY or GATE the caller collects again (rule "wait without
- *              latches", rule "decide under the latch").
- * Invariant 2: nested commands use latched shards only. All see the same time (rule "time per shard"), and none waits (rule "scripts can be
- *              undone").
- * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together (rule "closed records").
+ * Invariant 1: until latchCollected returns DONE no latch is held. After BUSY or GATE the caller collects again
+ *              (rule "wait without latches", rule "decide under the latch").
+ * Invariant 2: nested commands use latched shards only. All see the same time (rule "time per shard"), and none waits
+ *              (rule "scripts can be undone").
+ * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together
+ *              (rule "closed records").
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -29,7 +30,10 @@ import { KEY_IS_MOVING } from '../waiting/key-locks.ts';
 const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;
 
-/** Holds the latches of several shards over the commands of an EXEC or a script, and publishes their records as one transaction. */
+/**
+ * Holds the latches of several shards over the commands of an EXEC or a script, and publishes their records as one
+ * transaction.
+ */
 export class AtomicBatch {
   /** The latched shards, in the first `latchedCount` elements. */
   readonly latched: Int32Array;
@@ -70,8 +74,8 @@ export class AtomicBatch {
   }
 
   /**
-   * Marks the shards that a command will use, and keeps the location of its key in `args`. Marks all shards if they are not known before
-   * the command runs. Needs no latches.
+   * Marks the shards that a command will use, and keeps the location of its key in `args`. Marks all shards if they are
+   * not known before the command runs. Needs no latches.
    */
   markShards(command: Command, args: Args, marks: Uint8Array): void {
     if (command.run === null && !command.isScript) return;
@@ -91,8 +95,9 @@ export class AtomicBatch {
   }
 
   /**
-   * Takes the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has happened, and the caller collects
-   * again. `waits` and `priority` work as in `Executor.executeWaiting`. `writes` is true if a command may write.
+   * Takes the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has
+   * happened, and the caller collects again. `waits` and `priority` work as in `Executor.executeWaiting`. `writes` is
+   * true if a command may write.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
     const { executor, ctx } = this;
@@ -123,7 +128,10 @@ export class AtomicBatch {
     return this.latchedMark[shard] !== 0;
   }
 
-  /** Returns true if blocked clients must be served in this shard before another command runs (rule "serve before release"). */
+  /**
+   * Returns true if blocked clients must be served in this shard before another command runs
+   * (rule "serve before release").
+   */
   private isSettling(shard: number): boolean {
     return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
   }
@@ -137,9 +145,10 @@ export class AtomicBatch {
   }
 
   /**
-   * Runs one command of the batch. Returns DONE or NEEDS_LATCHES. If the command fails before its first change, the reply is the error, and the
-   * changes of the commands before it stay. Scripts can undo the whole batch (rule "scripts can be undone"): they capture the arenas of
-   * `latched` after latchCollected, and restore them before releaseLatches.
+   * Runs one command of the batch. Returns DONE or NEEDS_LATCHES. If the command fails before its first change, the
+   * reply is the error, and the changes of the commands before it stay. Scripts can undo the whole batch
+   * (rule "scripts can be undone"): they capture the arenas of `latched` after latchCollected, and restore them before
+   * releaseLatches.
    */
   runNested(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
     const { executor, ctx } = this;
@@ -184,7 +193,10 @@ export class AtomicBatch {
     return BUSY;
   }
 
-  /** Returns true if the routed command stays in the region of the batch. The gate has seen only the keys that the batch declares. */
+  /**
+   * Returns true if the routed command stays in the region of the batch. The gate has seen only the keys that the batch
+   * declares.
+   */
   private staysInRegion(command: Command): boolean {
     const { ctx } = this;
     for (let i = 0; i < ctx.heldCount; i++) if (!ctx.mayUse(ctx.held[i])) return false;
@@ -192,8 +204,9 @@ export class AtomicBatch {
   }
 
   /**
-   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). Returns false if one was busy, and nothing has
-   * changed. A shard cannot join a batch whose time is before its own, or ahead of the clock (rule "time per shard").
+   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). Returns false if
+   * one was busy, and nothing has changed. A shard cannot join a batch whose time is before its own, or ahead of the
+   * clock (rule "time per shard").
    */
   tryLatchMore(shards: Int32Array, count: number): boolean {
     const { latched, latchedMark } = this;
@@ -207,7 +220,8 @@ export class AtomicBatch {
       if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
       if (this.isSettling(shard)) return this.releaseFrom(before);
     }
-    // A script without keys held no latch so far, so a replica or a pause may have come (rule "decide under the latch").
+    // A script without keys held no latch so far, so a replica or a pause may have come
+    // (rule "decide under the latch").
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
     // The slot table changes without latches.
     if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
@@ -231,8 +245,8 @@ export class AtomicBatch {
   }
 
   /**
-   * Ends the batch: publishes its records together, notifies clients of changed keys, releases the latches, and copies long values. `mark` is where
-   * the reply begins. Returns false if there were no records.
+   * Ends the batch: publishes its records together, notifies clients of changed keys, releases the latches, and copies
+   * long values. `mark` is where the reply begins. Returns false if there were no records.
    */
   end(reply: ReplyWriter, command: Command, mark: number): boolean {
     const { executor } = this;
@@ -250,7 +264,8 @@ export class AtomicBatch {
   abandon(): void {
     const { ctx } = this;
     this.holdAllLatched();
-    // An undone FLUSHALL or SWAPDB has marked blocked clients as ready, and they must look at their keys before the release.
+    // An undone FLUSHALL or SWAPDB has marked blocked clients as ready, and they must look at their keys before the
+    // release.
     if (ctx.listening !== 0) ctx.listeners!.touched(ctx);
     this.releaseLatches();
   }

@@ -1,10 +1,16 @@
-/** Takes back the changes of an atomic batch while it still holds its latches: those in the shards, and the staged records. */
+/**
+ * Takes back the changes of an atomic batch while it still holds its latches: those in the shards, and the staged
+ * records.
+ */
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 
-/** Captures the latched shards of an AtomicBatch. After `begin`, the caller must call `keep` or `undo` before it releases the latches. */
+/**
+ * Captures the latched shards of an AtomicBatch. After `begin`, the caller must call `keep` or `undo` before it
+ * releases the latches.
+ */
 export class BatchUndo {
   private readonly ctx: CommandContext;
   private readonly batch: AtomicBatch;

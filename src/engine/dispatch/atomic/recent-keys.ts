@@ -1,6 +1,6 @@
 /**
- * Hash and shard of the keys that scripts have used lately. A script declares a key and then uses it several times, and the scripts of a
- * queue use the same keys for every job. Comparing a key is faster than computing its hash and slot.
+ * Hash and shard of the keys that scripts have used lately. A script declares a key and then uses it several times, and
+ * the scripts of a queue use the same keys for every job. Comparing a key is faster than computing its hash and slot.
  *
  *   an entry, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
  */

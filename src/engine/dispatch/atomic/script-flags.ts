@@ -10,8 +10,8 @@ import { shaOfArgument } from '../../scripting/script-sha.ts';
 const NO_WRITES = 'no-writes';
 
 /**
- * Returns the flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not delay it. One that declares
- * its flags without that one is a write, so EXEC is refused as a whole where writes are.
+ * Returns the flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not
+ * delay it. One that declares its flags without that one is a write, so EXEC is refused as a whole where writes are.
  */
 export function flagsWithScript(runtime: ScriptRuntime, command: CommandInfo, args: Args): number {
   const { isScript, flagBits } = command;

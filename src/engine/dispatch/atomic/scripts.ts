@@ -1,12 +1,14 @@
 /**
- * Runs EVAL and FCALL on the client's thread, as one atomic batch of the commands that the script calls (rule "scripts can be undone").
+ * Runs EVAL and FCALL on the client's thread, as one atomic batch of the commands that the script calls
+ * (rule "scripts can be undone").
  *
  *   latch the shards of the declared keys ──► run ──► a command needs another shard ──► try its latch ──► free: go on
  *         ▲                                                                                   └──► busy: end the script, undo its changes, release
  *         └────────────────── begin again with all latches, also the next time ◄──────────────────┘
  *
- * Invariant 1: while not all shards are latched, every change can be undone: by an UndoLog and the saved roots of each latched shard, and
- *              by discarding the staged records. What cannot be undone (PUBLISH) runs only with all latches.
+ * Invariant 1: while not all shards are latched, every change can be undone: by an UndoLog and the saved roots of each
+ *              latched shard, and by discarding the staged records. What cannot be undone (PUBLISH) runs only with all
+ *              latches.
  * Invariant 2: after `call` has returned false, the script calls no further command.
  * Invariant 3: as in EXEC, no command waits, and all see the same time.
  */
@@ -252,7 +254,8 @@ export class Scripts implements ScriptHost {
 
   private add(sha: string, source: Buffer): ScriptHeader | string {
     const { ctx } = this.executor;
-    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come between them.
+    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come
+    // between them.
     const isLoaded = ctx.obeysUpstream || ctx.replaysRecords;
     return this.runtime.add(sha, source, {
       isLoaded,
@@ -297,7 +300,10 @@ export class Scripts implements ScriptHost {
     return { name, isFunction, keys, mayWrite, ignoresMemory, crossesSlots: flags.has('allow-cross-slot-keys') };
   }
 
-  /** As in Redis, a script that has read any key has read all keys that it declares. Other keys that it read are tracked, too. */
+  /**
+   * As in Redis, a script that has read any key has read all keys that it declares. Other keys that it read are
+   * tracked, too.
+   */
   private trackDeclared(called: Called, args: Args): void {
     const { executor } = this;
     for (let arg = FIRST_KEY; arg < FIRST_KEY + called.keys; arg++) {
@@ -354,7 +360,10 @@ export class Scripts implements ScriptHost {
     return `${message} script: ${called.name}${location}`;
   }
 
-  /** Returns the last line with a tail call (`return redis.call(…)`), or 0. The engine does not know the line of such a call. */
+  /**
+   * Returns the last line with a tail call (`return redis.call(…)`), or 0. The engine does not know the line of such a
+   * call.
+   */
   private lineOfTailCall({ isFunction, name }: Called): number {
     const source = isFunction ? this.runtime.libraries.codeOf(name) : this.runtime.sourceOf(name);
     if (source === undefined) return 0;
@@ -493,8 +502,8 @@ export class Scripts implements ScriptHost {
   }
 
   /**
-   * Mutes or unmutes the replication stream. The journal always has the commands: a later record could fail without them, and the data set would not
-   * load.
+   * Mutes or unmutes the replication stream. The journal always has the commands: a later record could fail without
+   * them, and the data set would not load.
    */
   setReplicated(on: boolean): void {
     const { stream } = this.executor.ctx.records;

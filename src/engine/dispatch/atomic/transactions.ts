@@ -4,10 +4,10 @@
  *   collect the shards of all commands and watched keys ──► latch them, all or none ──► was a watched key modified? then reply null
  *   ──► end the watches ──► run command after command ──► publish one transaction, notify clients, release
  *
- * Invariant 1: a transaction that waits for latches holds none and has changed nothing (rule "wait without latches", rule "decide under the
- *              latch").
- * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs there after the latches
- *              are released, and its reply is put in its place later (ReplyWithGaps).
+ * Invariant 1: a transaction that waits for latches holds none and has changed nothing (rule "wait without latches",
+ *              rule "decide under the latch").
+ * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs
+ *              there after the latches are released, and its reply is put in its place later (ReplyWithGaps).
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -66,7 +66,10 @@ class ReplyWithGaps implements SplicedReply {
   private readonly failures: number | undefined;
   private expectsDeferred = false;
 
-  /** `pieces` has the reply before, between and after the gaps. `shards` are the shards that it shows, and `changed` is as in Transactions. */
+  /**
+   * `pieces` has the reply before, between and after the gaps. `shards` are the shards that it shows, and `changed` is
+   * as in Transactions.
+   */
   constructor(
     executor: Executor,
     pieces: Buffer[],
@@ -161,8 +164,9 @@ export class Transactions {
   }
 
   /**
-   * Runs EXEC. After DONE the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE are as in `Executor.execute`, `waits` and
-   * `priority` as in `AtomicBatch.latchCollected`. A transaction that its `guard` undoes has no reply.
+   * Runs EXEC. After DONE the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE are as in
+   * `Executor.execute`, `waits` and `priority` as in `AtomicBatch.latchCollected`. A transaction that its `guard`
+   * undoes has no reply.
    */
   run(
     session: Session,
@@ -258,7 +262,10 @@ export class Transactions {
     return isAccepted;
   }
 
-  /** Returns true if the reply of the last command acknowledges a change. It does not if it hands out data, as LPOP does. */
+  /**
+   * Returns true if the reply of the last command acknowledges a change. It does not if it hands out data, as LPOP
+   * does.
+   */
   private hasChanged(command: Command): boolean {
     const { ctx } = this.executor;
     if (command.isScript) return this.scripts!.wrote;

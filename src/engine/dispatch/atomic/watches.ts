@@ -1,6 +1,6 @@
 /**
- * The keys that the clients of one thread WATCH. A watch that has ended has no effect any more; it is removed from the interest table
- * later.
+ * The keys that the clients of one thread WATCH. A watch that has ended has no effect any more; it is removed from the
+ * interest table later.
  */
 
 import {
@@ -17,7 +17,9 @@ import type { ClientRecords } from '../../stats/client-records.ts';
 
 /** The max number of watches that EXEC removes under its latches. */
 const MAX_LATCHED = 64;
-/** The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either. */
+/**
+ * The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either.
+ */
 const WATCH_BYTES = 192;
 
 /** Enters the watches of sessions in the interest tables of the shards, and charges them to the sessions' heap. */
@@ -70,7 +72,10 @@ export class Watches implements WatchedKeys {
     return this.tables.reduce((sum, table) => sum + table.watchedKeyCount(), 0);
   }
 
-  /** Returns true if a watched key was modified, or has expired at unix ms `nowMs`. Needs the latches of all watched keys. */
+  /**
+   * Returns true if a watched key was modified, or has expired at unix ms `nowMs`. Needs the latches of all watched
+   * keys.
+   */
   broken(session: Session, nowMs: number): boolean {
     if (session.watched.length === 0) return false;
     if (this.clients.watchTouched(session.record, session.watchTicket)) return true;

@@ -1,9 +1,10 @@
 /**
- * Active defragmentation: decides when a shard gets a pass (src/storage/keyspace/defrag-pass.ts), and how much time that may take.
+ * Active defragmentation: decides when a shard gets a pass (src/storage/keyspace/defrag-pass.ts), and how much time
+ * that may take.
  *
- * The *waste* of a shard is the bytes of its used pages that are in no live block. No pass removes all of it: each size class has a slab that
- * is being filled, and slabs that are almost full stay. So after a pass that gained little, the waste is the shard's *floor*, and only what
- * comes on top counts as fragmentation.
+ * The *waste* of a shard is the bytes of its used pages that are in no live block. No pass removes all of it: each size
+ * class has a slab that is being filled, and slabs that are almost full stay. So after a pass that gained little, the
+ * waste is the shard's *floor*, and only what comes on top counts as fragmentation.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -18,11 +19,16 @@ import { SPIN_MICROS } from '../command-latches.ts';
 const TICK_MS = 1;
 /** The max number of blocks per acquisition of the latch. They take some tens of microseconds. */
 const MAX_BLOCKS_PER_STEP = 128;
-/** During a snapshot a move can take far longer: it changes a page of a table or heap, which is then copied as a whole. */
+/**
+ * During a snapshot a move can take far longer: it changes a page of a table or heap, which is then copied as a whole.
+ */
 const MAX_CAPTURED_BLOCKS_PER_STEP = 16;
 /** A pass has gained little if it has freed less than this share of the waste. */
 const MIN_GAIN = 1 / 8;
-/** Snapshots keep the blocks that move. Beyond this share of snapshot-memory the passes wait, so that the rest is left to the clients. */
+/**
+ * Snapshots keep the blocks that move. Beyond this share of snapshot-memory the passes wait, so that the rest is left
+ * to the clients.
+ */
 const SNAPSHOT_SHARE = 1 / 4;
 /** What one step can add to the memory of snapshots, roughly. */
 const STEP_BYTES = 2 ** 20;
@@ -62,7 +68,10 @@ export class ActiveDefrag {
   /** The passes under way, by shard. The first one has the next step. */
   private readonly runs = new Map<number, Run>();
   private readonly floors: Float64Array;
-  /** The shards whose pass has met a snapshot for a file. That keeps the old blocks, so their floor holds only until it ends. */
+  /**
+   * The shards whose pass has met a snapshot for a file. That keeps the old blocks, so their floor holds only until it
+   * ends.
+   */
   private readonly captured = new Set<number>();
   private lastTickMs = 0;
 
@@ -71,12 +80,18 @@ export class ActiveDefrag {
     this.floors = new Float64Array(deps.access.spaces.length);
   }
 
-  /** Returns the interval of ticks that gives the passes their share of the time, or `restingMs` if there is nothing to do. */
+  /**
+   * Returns the interval of ticks that gives the passes their share of the time, or `restingMs` if there is nothing to
+   * do.
+   */
   intervalMs(restingMs: number): number {
     return this.effort === 0 ? restingMs : (TICK_MS * 100) / this.effort;
   }
 
-  /** Begins the passes that are needed, and continues them for about a millisecond. Returns false if there are none. The thread must hold no latch. */
+  /**
+   * Begins the passes that are needed, and continues them for about a millisecond. Returns false if there are none. The
+   * thread must hold no latch.
+   */
   tick(): boolean {
     const { counters, uptimeMs } = this.deps;
     const beganMs = uptimeMs();
@@ -137,7 +152,10 @@ export class ActiveDefrag {
     this.runs.set(shard, { shard, pass, wasteAtStart, percent, freedBytes: 0 });
   }
 
-  /** Returns the effort for the most fragmented shard whose pass can continue. It rises evenly between the thresholds, as in Redis. */
+  /**
+   * Returns the effort for the most fragmented shard whose pass can continue. It rises evenly between the thresholds,
+   * as in Redis.
+   */
   private neededEffort(): number {
     let percent = -1;
     for (const run of this.runs.values()) if (this.mayMove(run.shard)) percent = Math.max(percent, run.percent);

@@ -1,14 +1,15 @@
 /**
- * Evicts keys while the data exceeds maxmemory or what the container leaves, or the keys of a memory rule exceed its limit. Runs before commands,
- * without their latches.
+ * Evicts keys while the data exceeds maxmemory or what the container leaves, or the keys of a memory rule exceed its
+ * limit. Runs before commands, without their latches.
  *
  *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
  *
- * Invariant 1: it only tries latches, and holds one at a time, for some microseconds. If they are busy, or after some time, the command goes
- *              on, and a periodic task continues. The task leaves the processor to others in between: a thread that always runs is suspended
- *              by the system at any moment, also while it holds a latch that others wait for.
- * Invariant 2: large values and flushed databases are freed in steps. Until they are, no key is evicted and no write is rejected. A write
- *              that would be rejected frees them itself, for as long as that takes.
+ * Invariant 1: it only tries latches, and holds one at a time, for some microseconds. If they are busy, or after some
+ *              time, the command goes on, and a periodic task continues. The task leaves the processor to others in
+ *              between: a thread that always runs is suspended by the system at any moment, also while it holds a latch
+ *              that others wait for.
+ * Invariant 2: large values and flushed databases are freed in steps. Until they are, no key is evicted and no write is
+ *              rejected. A write that would be rejected frees them itself, for as long as that takes.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -33,17 +34,24 @@ const SPARE_SHARE = 1024;
 const STEPS = 64;
 /** Evictions until the latch is released for others, and the clock is read. */
 const EVICTIONS_PER_HOLD = 8;
-/** A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is exceeded. */
+/**
+ * A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is
+ * exceeded.
+ */
 const BUSY_TIMEOUT_MS = 10;
-/** Indexes follow the writes with a delay, so they may pass a limit by this share. Otherwise no full server could answer queries. */
+/**
+ * Indexes follow the writes with a delay, so they may pass a limit by this share. Otherwise no full server could answer
+ * queries.
+ */
 const DERIVED_SHARE = 1 / 16;
 /** A key that waits to be indexed is taken to need up to this much. */
 const DERIVED_BYTES_PER_KEY = 64 * 1024;
 /** A write helps the indexes for this long. */
 const HELP_MS = 10;
 /**
- * After a step with this much work, writes do not help for several times its duration, so that other clients are served.
- * The work decides, and not the time: a thread that the system has suspended would rest, too, while writes fill the memory.
+ * After a step with this much work, writes do not help for several times its duration, so that other clients are
+ * served. The work decides, and not the time: a thread that the system has suspended would rest, too, while writes fill
+ * the memory.
  */
 const HARD_STEP_WORK = FREE_WORK / 8;
 const REST_FACTOR = 4;
@@ -73,7 +81,9 @@ export class Evictor implements ShardLimits {
   timeoutMs = 0.5;
   /** Memory is still to be freed: call `ensureCapacity` again in about a millisecond. */
   isBehind = false;
-  /** A feature sets this. It does one step for the keys that wait to be indexed, and returns false if it could do none. */
+  /**
+   * A feature sets this. It does one step for the keys that wait to be indexed, and returns false if it could do none.
+   */
   indexSome: (() => boolean) | null = null;
   private restsUntilMs = 0;
   private readonly executor: Executor;
@@ -122,7 +132,10 @@ export class Evictor implements ShardLimits {
     }
   }
 
-  /** Works like ensureCapacity, before a command of a client in database `db`. Reads are not delayed, unless their steps may build an index. */
+  /**
+   * Works like ensureCapacity, before a command of a client in database `db`. Reads are not delayed, unless their steps
+   * may build an index.
+   */
   ensureCapacityFor(command: Command, args: Args, db: number): void {
     if ((command.flagBits & FLAG.readonly) !== 0 && !command.hasSteps) return;
     if (this.indexSome !== null && (command.flagBits & FLAG.denyoom) !== 0) this.helpIndexes(this.indexSome);
@@ -140,8 +153,8 @@ export class Evictor implements ShardLimits {
   }
 
   /**
-   * Near a limit, lets the indexes catch up before a write. Otherwise writes would be taken up to the limit, and leave no room for the indexes of
-   * the last ones.
+   * Near a limit, lets the indexes catch up before a write. Otherwise writes would be taken up to the limit, and leave
+   * no room for the indexes of the last ones.
    */
   private helpIndexes(indexSome: () => boolean): void {
     if (!this.budget.isLimited || this.ctx.inScript || !this.isBacklogTooLong()) return;
@@ -190,7 +203,10 @@ export class Evictor implements ShardLimits {
     this.recordMs(this.uptimeMs() - began);
   }
 
-  /** Returns true if `bytes` more fit, for any key, and no index must catch up first. Evicts for maxmemory first if that is needed. */
+  /**
+   * Returns true if `bytes` more fit, for any key, and no index must catch up first. Evicts for maxmemory first if that
+   * is needed.
+   */
   hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
     if (this.isBacklogTooLong()) return false;
@@ -284,8 +300,9 @@ export class Evictor implements ShardLimits {
   // ---- freeing
 
   /**
-   * Frees a part of the values that were deleted before. Returns EVICTED if it has, BUSY if their shards are busy, and NOTHING if there are none. It
-   * also does so during a snapshot: if their memory stayed in use until its end, all other keys would be evicted for it.
+   * Frees a part of the values that were deleted before. Returns EVICTED if it has, BUSY if their shards are busy, and
+   * NOTHING if there are none. It also does so during a snapshot: if their memory stayed in use until its end, all
+   * other keys would be evicted for it.
    */
   private freeDropped(): number {
     let outcome = NOTHING;

@@ -1,6 +1,7 @@
 /**
- * Keeps a write of a huge value at three copies in memory: the request, the new value, and first the old value, then the record in the
- * journal. Without these steps there would be a fourth, in free pages that do not fit or in a snapshot.
+ * Keeps a write of a huge value at three copies in memory: the request, the new value, and first the old value, then
+ * the record in the journal. Without these steps there would be a fourth, in free pages that do not fit or in a
+ * snapshot.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { DiscardPages } from '../../../../native-free-shm/memory/page-pool.ts';
@@ -24,7 +25,10 @@ export interface HugeWriteDeps {
   pageDiscarder?: () => DiscardPages | null;
 }
 
-/** The steps around the allocation of huge values. Call `prepare` for each value under the latches, and `finish` after their release. */
+/**
+ * The steps around the allocation of huge values. Call `prepare` for each value under the latches, and `finish` after
+ * their release.
+ */
 export class HugeWrites {
   private readonly deps: HugeWriteDeps;
   private readonly prepared: { arena: Arena; bytes: number }[] = [];
@@ -34,8 +38,8 @@ export class HugeWrites {
   }
 
   /**
-   * Makes writes wait if key `keyArg` has a huge string that a snapshot needs but has no capacity to keep. The state of the server has
-   * then changed. They would wait after the string is replaced anyway, but with the memory in use.
+   * Makes writes wait if key `keyArg` has a huge string that a snapshot needs but has no capacity to keep. The state of
+   * the server has then changed. They would wait after the string is replaced anyway, but with the memory in use.
    */
   announce(args: Args, keyArg: number, shard: number, db: number): void {
     const { ctx, snapshots } = this.deps;
@@ -56,7 +60,10 @@ export class HugeWrites {
     this.prepared.push({ arena: this.deps.ctx.spaces[shard].arena, bytes });
   }
 
-  /** Returns as many free pages to the system as the values are about to touch. Free pages that are left were too scattered for them. */
+  /**
+   * Returns as many free pages to the system as the values are about to touch. Free pages that are left were too
+   * scattered for them.
+   */
   finish(): void {
     if (this.prepared.length === 0) return;
     const discard = this.deps.pageDiscarder?.() ?? null;

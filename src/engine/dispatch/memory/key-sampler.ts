@@ -11,8 +11,8 @@ import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 /** More samples would not make the choice better. */
 const MAX_SAMPLES = 64;
 /**
- * Evictions that share their samples. Nearly every sampled key is a cache miss. The processor waits for many misses at once, but only if there is
- * nothing else to do between them.
+ * Evictions that share their samples. Nearly every sampled key is a cache miss. The processor waits for many misses at
+ * once, but only if there is nothing else to do between them.
  */
 const EVICTIONS_PER_SAMPLING = 8;
 /** The max number of samples, of MAX_SAMPLES keys each, in one search for keys that the rules allow to evict. */
@@ -126,7 +126,10 @@ export class KeySampler {
     return kept;
   }
 
-  /** Returns true if the policies may evict this key. Ask again before it is evicted: PERSIST, or new rules, may protect it now. */
+  /**
+   * Returns true if the policies may evict this key. Ask again before it is evicted: PERSIST, or new rules, may protect
+   * it now.
+   */
   isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
     if (this.policy.onlyVolatile && ks.expiryOf(h) < 0) return false;
     ks.key(h);
@@ -139,8 +142,8 @@ export class KeySampler {
   }
 
   /**
-   * Returns true if the key that `ks.key` has loaded is never evicted. Without its session a request could run twice; without its history a key would
-   * show wrong values.
+   * Returns true if the key that `ks.key` has loaded is never evicted. Without its session a request could run twice;
+   * without its history a key would show wrong values.
    */
   private isKept(ks: Keyspace, db: number, h: number): boolean {
     const { kBuf, kStart, kEnd } = ks;

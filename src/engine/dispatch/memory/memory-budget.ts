@@ -1,4 +1,7 @@
-/** The limits for the data of all shards together: the setting maxmemory, and what the container leaves. One object per thread. */
+/**
+ * The limits for the data of all shards together: the setting maxmemory, and what the container leaves. One object per
+ * thread.
+ */
 
 import type { PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
@@ -6,7 +9,10 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { ContainerLimit } from '../../stats/container-limit.ts';
 import { RuleLimits } from './rule-limits.ts';
 
-/** Connections may use this share of maxmemory before keys are evicted for them, because a reply on its way is no reason to lose a key. */
+/**
+ * Connections may use this share of maxmemory before keys are evicted for them, because a reply on its way is no reason
+ * to lose a key.
+ */
 const CLIENT_SHARE = 1 / 32;
 
 /** A limit of memory for which keys are evicted: maxmemory, or that of a memory rule. */
@@ -51,7 +57,10 @@ export class MemoryBudget implements MemoryLimit {
     this.clientBytes = clientBytes;
   }
 
-  /** Returns the bytes of data, tables and secondary indexes. Blocks that only a running snapshot needs do not count, because eviction cannot free them. */
+  /**
+   * Returns the bytes of data, tables and secondary indexes. Blocks that only a running snapshot needs do not count,
+   * because eviction cannot free them.
+   */
   dataBytes(): number {
     let bytes = 0;
     for (let shard = 0; shard < this.spaces.length; shard++) {
@@ -61,7 +70,9 @@ export class MemoryBudget implements MemoryLimit {
     return bytes;
   }
 
-  /** Returns the bytes that maxmemory counts: data, tables, scripts, and what client connections use beyond their share. */
+  /**
+   * Returns the bytes that maxmemory counts: data, tables, scripts, and what client connections use beyond their share.
+   */
   usedBytes(): number {
     return this.dataBytes() + this.otherBytes();
   }
@@ -72,8 +83,9 @@ export class MemoryBudget implements MemoryLimit {
   }
 
   /**
-   * Returns true if the data takes more than `bytes`. The exact sum reads a cache line of each shard, which other workers write all the
-   * time. The pools change rarely, and their pages hold all data, so far below a limit they give the answer.
+   * Returns true if the data takes more than `bytes`. The exact sum reads a cache line of each shard, which other
+   * workers write all the time. The pools change rarely, and their pages hold all data, so far below a limit they give
+   * the answer.
    */
   private isDataOver(bytes: number): boolean {
     let takenBytes = 0;
@@ -86,14 +98,17 @@ export class MemoryBudget implements MemoryLimit {
     return this.container.limitBytes !== 0 && this.isDataOver(this.container.evictAbove - bytes);
   }
 
-  /** Returns true if `bytes` more would bring the process so near the container's limit that writes cannot wait for evictions. */
+  /**
+   * Returns true if `bytes` more would bring the process so near the container's limit that writes cannot wait for
+   * evictions.
+   */
   isContainerFull(bytes = 0): boolean {
     return this.container.limitBytes !== 0 && this.isDataOver(this.container.refuseAbove - bytes);
   }
 
   /**
-   * Returns true if a command that needs memory must be refused. While memory waits to be freed, that is so only in a full container. `bytes` is
-   * added to what is in use.
+   * Returns true if a command that needs memory must be refused. While memory waits to be freed, that is so only in a
+   * full container. `bytes` is added to what is in use.
    */
   isRefusing(bytes = 0): boolean {
     if (this.isContainerFull(bytes)) return true;

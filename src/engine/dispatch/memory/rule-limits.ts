@@ -1,4 +1,7 @@
-/** The limits of the setting memory-rule: how much memory the keys of each rule use in all shards. One object per thread. */
+/**
+ * The limits of the setting memory-rule: how much memory the keys of each rule use in all shards. One object per
+ * thread.
+ */
 
 import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy, evictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
@@ -73,14 +76,19 @@ export class RuleLimits {
     return this.limits.some((limit) => !limit.canEvict && limit.isExceeded());
   }
 
-  /** Returns the error for a command that would add to keys of a full rule, or null. There is none while memory waits to be freed. */
+  /**
+   * Returns the error for a command that would add to keys of a full rule, or null. There is none while memory waits to
+   * be freed.
+   */
   refusal(command: Command, args: Args, db: number): string | null {
     const limit = this.fullLimit(command, args, db);
     if (limit === null || this.spaces.some((ks) => ks.hasDropped)) return null;
     return `OOM command not allowed when used memory > 'memory-rule ${limit.name} ${limit.maxBytes}'.`;
   }
 
-  /** Returns the exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null. */
+  /**
+   * Returns the exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null.
+   */
   fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
     if (!this.hasFullLimit()) return null;
     if (this.positions.length < args.count) this.positions = new Int32Array(2 * args.count);

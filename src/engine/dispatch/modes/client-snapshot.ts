@@ -26,7 +26,10 @@ export const ENDED =
 const STEPS_AT_ONCE = 8;
 const VERSIONS_PER_STEP = 64;
 
-/** The data as it was when a client ran CLIENT SNAPSHOT ON. It ends early if it needs more than snapshot-memory or the data is loaded again. */
+/**
+ * The data as it was when a client ran CLIENT SNAPSHOT ON. It ends early if it needs more than snapshot-memory or the
+ * data is loaded again.
+ */
 export class ClientSnapshot implements ReadView {
   readonly atMs: number;
   readonly owner = new CopyOwner();
@@ -97,7 +100,10 @@ export class ClientSnapshot implements ReadView {
     return readViews.showCopy(ctx, shard, readViews.copies.find(this.owner, db, key));
   }
 
-  /** Copies the old value before a command that names the key. Returns false if it is large; the command must then wait while `isCopying`. */
+  /**
+   * Copies the old value before a command that names the key. Returns false if it is large; the command must then wait
+   * while `isCopying`.
+   */
   prepare(shard: number, db: number, hash: number, key: Buffer): boolean {
     if (this.hasEndedIn(shard) || !this.isMarked(shard, hash)) return true;
     const copy = this.beginCopy(shard, db, hash, key);
@@ -122,7 +128,10 @@ export class ClientSnapshot implements ReadView {
     return null;
   }
 
-  /** Copies a piece, and calls `release` as soon as it no longer needs the latch. Returns true if the copy is complete or the snapshot has ended. */
+  /**
+   * Copies a piece, and calls `release` as soon as it no longer needs the latch. Returns true if the copy is complete
+   * or the snapshot has ended.
+   */
   private step(copy: ValueCopy, db: number, key: Buffer, release?: () => void): boolean {
     try {
       try {

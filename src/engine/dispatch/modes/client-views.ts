@@ -118,7 +118,10 @@ export class ClientViews implements ReadViewOpener {
     this.open.delete(readView);
   }
 
-  /** Closes the snapshots that one shard has ended, so that they end in the others too, and trims the copies. It is called periodically. */
+  /**
+   * Closes the snapshots that one shard has ended, so that they end in the others too, and trims the copies. It is
+   * called periodically.
+   */
   sweep(): void {
     for (const readView of this.open) if (readView instanceof ClientSnapshot && readView.hasEnded()) readView.close();
     if (this.open.size === 0) this.oldCopies?.releasePages();

@@ -1,4 +1,7 @@
-/** CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/records/key-history.ts). It keeps nothing in the shards. */
+/**
+ * CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/records/key-history.ts). It keeps nothing in the
+ * shards.
+ */
 
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
@@ -19,7 +22,8 @@ const NO_VALUE = 'NOHISTORY The value that the key had at that time was not kept
 const NO_LISTS = 'NOHISTORY Keys cannot be listed or counted after CLIENT SNAPSHOT AT';
 
 /**
- * The data at the unix time `atMs`. Throws ReadViewError for a key whose history does not reach back, and for listing keys.
+ * The data at the unix time `atMs`. Throws ReadViewError for a key whose history does not reach back, and for listing
+ * keys.
  */
 export class HistoryMoment implements ReadView {
   readonly atMs: number;
@@ -47,7 +51,10 @@ export class HistoryMoment implements ReadView {
     return readViews.showCopy(ctx, shard, entry);
   }
 
-  /** Rebuilds a value from its history entry. Clients can write to a history, so its entries are checked as RESTORE checks them. */
+  /**
+   * Rebuilds a value from its history entry. Clients can write to a history, so its entries are checked as RESTORE
+   * checks them.
+   */
   private restore(old: OldValue, clock: number): LooseValue {
     const bytes = Buffer.from(old.value, 'latin1');
     const facts = { expiry: Math.max(old.expires, -1), clock, isRaw: false };

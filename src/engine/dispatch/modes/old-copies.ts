@@ -1,6 +1,6 @@
 /**
- * Copies of old values, in a keyspace of one thread, where the ordinary handlers read them. It is a cache: a copy can be made again while
- * its view is open.
+ * Copies of old values, in a keyspace of one thread, where the ordinary handlers read them. It is a cache: a copy can
+ * be made again while its view is open.
  *
  * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its view waits.
  */
@@ -104,7 +104,9 @@ export class OldCopies {
     this.builder.remove(0, copy.entry);
   }
 
-  /** Gives the last pages back to the pool once all copies are freed. Otherwise they would be lost when the thread ends. */
+  /**
+   * Gives the last pages back to the pool once all copies are freed. Otherwise they would be lost when the thread ends.
+   */
   releasePages(): void {
     const { builder } = this;
     if (builder.count(0) > 0 || builder.hasDropped) return;

@@ -3,8 +3,8 @@
  *
  *   <number> <digest of the request> <protocol> <reply>
  *
- * Invariant 1: the record is read and written under the latches of the request, and is part of its transaction. So every copy of the data
- *              has both the effects and the reply, or neither.
+ * Invariant 1: the record is read and written under the latches of the request, and is part of its transaction. So
+ *              every copy of the data has both the effects and the reply, or neither.
  */
 import { createHash } from 'node:crypto';
 import type { Args } from '../../../resp/args.ts';
@@ -65,7 +65,10 @@ export class OnceRecord {
     return this.ks.find(this.db, this.hash, this.key, 0, this.key.length);
   }
 
-  /** Returns the stored reply or an error, or null if the request must run. `isFull` means that maxmemory allows no new session. */
+  /**
+   * Returns the stored reply or an error, or null if the request must run. `isFull` means that maxmemory allows no new
+   * session.
+   */
   answer(resp: number, isFull: boolean): Buffer | string | null {
     const { ks, number } = this;
     if (!mayWriteSomeKey(this.session)) return ONLY_READS;
@@ -94,12 +97,17 @@ export class OnceRecord {
     );
   }
 
-  /** Returns an error if memory is short. After this check, the commands of the request leave enough space for a record without a reply. */
+  /**
+   * Returns an error if memory is short. After this check, the commands of the request leave enough space for a record
+   * without a reply.
+   */
   private refuseWithoutCapacity(): string | null {
     return this.hasCapacity(SLACK_BYTES) ? null : ERR.OOM;
   }
 
-  /** Stores the record after the request, whose reply begins at `start`. Returns by how many bytes the record has grown. */
+  /**
+   * Stores the record after the request, whose reply begins at `start`. Returns by how many bytes the record has grown.
+   */
   store(reply: ReplyWriter, start: number, mayKeep: boolean, maxGrowth: number): number {
     const { ctx, ks, db, key } = this;
     const bytes = reply.pos - start + ctx.large.pinnedBytes;
@@ -121,7 +129,10 @@ export class OnceRecord {
   }
 }
 
-/** Returns the digest of a request. EVAL counts as EVALSHA: clients change between them when a server does not know a script. */
+/**
+ * Returns the digest of a request. EVAL counts as EVALSHA: clients change between them when a server does not know a
+ * script.
+ */
 function digestOf(db: number, request: Iterable<[Command, Args]>): string {
   const hash = createHash('sha1').update(String(db));
   for (const [{ fullName }, args] of request) {

@@ -1,5 +1,6 @@
 /**
- * Requests of a client with CLIENT ONCE or CLIENT SNAPSHOT. A request is a command, a script or EXEC, and runs as an atomic batch:
+ * Requests of a client with CLIENT ONCE or CLIENT SNAPSHOT. A request is a command, a script or EXEC, and runs as an
+ * atomic batch:
  *
  *   collect its shards ──► latch ──► answers? a stored reply, a conflict, an error ──► it runs ──► finish ──► AtomicBatch.end
  *
@@ -29,7 +30,9 @@ const AFTER_BAD_ONCE = 'ERR The request has not run, because CLIENT ONCE has fai
 const HISTORY_IS_FIXED = 'SNAPSHOT A connection cannot write after CLIENT SNAPSHOT AT';
 const NO_TRACKING = 'SNAPSHOT A connection with CLIENT TRACKING cannot read a snapshot';
 
-/** Over maxmemory, the stored replies of one worker may grow this much, so that clients can still empty their queues. */
+/**
+ * Over maxmemory, the stored replies of one worker may grow this much, so that clients can still empty their queues.
+ */
 const SPARE_BYTES = 2 * 2 ** 20;
 
 type KeyVisitor = (shard: number, db: number, hash: number, key: Buffer, isWritten: boolean) => boolean;
@@ -154,7 +157,10 @@ export class SessionModes {
     return true;
   }
 
-  /** Makes the reply wait for all latched shards, because it tells of changes that its commands have not made (rule "durable before visible"). */
+  /**
+   * Makes the reply wait for all latched shards, because it tells of changes that its commands have not made
+   * (rule "durable before visible").
+   */
   private showAllChanges(): void {
     const { latched, latchedCount } = this.atomicBatch;
     for (let i = 0; i < latchedCount; i++) this.executor.batch.touch(latched[i]);
@@ -180,7 +186,10 @@ export class SessionModes {
       : null;
   }
 
-  /** Returns true if a key that EXEC writes has changed since the snapshot: the first committer wins. Call it after `answers`. */
+  /**
+   * Returns true if a key that EXEC writes has changed since the snapshot: the first committer wins. Call it after
+   * `answers`.
+   */
   hasConflict(): boolean {
     if (!this.commits) return false;
     const snapshot = this.session.readView as ClientSnapshot;
@@ -195,7 +204,10 @@ export class SessionModes {
     return true;
   }
 
-  /** Ends the request, whose reply begins at `mark`. `isWhole` means that no part of the reply comes later from another thread. */
+  /**
+   * Ends the request, whose reply begins at `mark`. `isWhole` means that no part of the reply comes later from another
+   * thread.
+   */
   finish(reply: ReplyWriter, mark: number, isWhole = true): void {
     const { once, executor } = this;
     this.args = null;

@@ -1,6 +1,6 @@
 /**
- * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the view of its connection. Each executor has one
- * object, which runs under the latches.
+ * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the view of its
+ * connection. Each executor has one object, which runs under the latches.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -24,7 +24,10 @@ const isOnlyRead = (spec: KeySpec): boolean => spec.flags.includes('RO');
 export class VersionedCommands {
   /** The view that the commands of the running atomic batch read, or null for the present. */
   readView: ReadView | null = null;
-  /** Hashes of the keys that the batch may write. They have not changed since `readView`, so it reads them in the present. */
+  /**
+   * Hashes of the keys that the batch may write. They have not changed since `readView`, so it reads them in the
+   * present.
+   */
   readonly writable = new Set<number>();
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -113,7 +116,10 @@ export class VersionedCommands {
     return true;
   }
 
-  /** Returns the error for a write on a snapshot, or null. Only commands of scripts are refused here: the others were checked before the batch. */
+  /**
+   * Returns the error for a write on a snapshot, or null. Only commands of scripts are refused here: the others were
+   * checked before the batch.
+   */
   private refuseWrite(command: Command, args: Args): string | null {
     if (!this.ctx.inScript || this.isWritable(command, args)) return null;
     if (this.ctx.session!.multi === null) return ONLY_IN_EXEC;

@@ -1,6 +1,7 @@
 /**
- * The shards whose data the replies of the running batch show, and whether the batch changed data. The outbox delays the replies until
- * these changes are as durable as the policies require (rule "durable before visible", rule "written before the reply").
+ * The shards whose data the replies of the running batch show, and whether the batch changed data. The outbox delays
+ * the replies until these changes are as durable as the policies require (rule "durable before visible",
+ * rule "written before the reply").
  */
 
 import type { CommandInfo } from '../../api/spec/command-info.ts';
@@ -10,7 +11,9 @@ import { WrittenReplies } from './written-replies.ts';
 /** The position that stands for the head of the journal when the batch ends. */
 export const HEAD = Number.POSITIVE_INFINITY;
 
-/** Collects what the replies of one batch must wait for: the shards that they show, and the position in each journal. */
+/**
+ * Collects what the replies of one batch must wait for: the shards that they show, and the position in each journal.
+ */
 export class BatchEffects {
   /** The shards, each once, in the first `touchedCount` elements. */
   readonly touched: Int32Array;

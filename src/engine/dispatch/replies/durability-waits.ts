@@ -1,6 +1,6 @@
 /**
- * With durability rules: the shards whose journals must be synced before the reply of a command is sent (rule "durable before visible",
- * rule "durability by key").
+ * With durability rules: the shards whose journals must be synced before the reply of a command is sent
+ * (rule "durable before visible", rule "durability by key").
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -9,7 +9,10 @@ import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 
-/** Sets `waits`, by shard, for a command that is about to run. The first `keys` elements of `keyArgs` are the arguments that are keys. */
+/**
+ * Sets `waits`, by shard, for a command that is about to run. The first `keys` elements of `keyArgs` are the arguments
+ * that are keys.
+ */
 export function recordWaits(
   ctx: CommandContext,
   journals: readonly Journal[],

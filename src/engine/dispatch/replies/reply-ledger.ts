@@ -1,6 +1,7 @@
 /**
- * Keeps track of which replies of the running batch show data, and which acknowledge a write. It exists only where a commit can fail after
- * the command has run. Its notes travel with the held output to CommitWait (src/server/net/commit-wait.ts).
+ * Keeps track of which replies of the running batch show data, and which acknowledge a write. It exists only where a
+ * commit can fail after the command has run. Its notes travel with the held output to CommitWait
+ * (src/server/net/commit-wait.ts).
  */
 import type { Session } from '../../api/session/session.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';

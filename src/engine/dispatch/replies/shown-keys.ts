@@ -1,8 +1,9 @@
 /**
- * Finds the journal positions that the reply of a command shows, and names the keys that it has changed (rule "replies wait for their
- * keys"). Runs under the latches.
+ * Finds the journal positions that the reply of a command shows, and names the keys that it has changed
+ * (rule "replies wait for their keys"). Runs under the latches.
  *
- * Invariant 1: a command whose reach is its keys reads and changes no other key. Any other command may use every key of its shards.
+ * Invariant 1: a command whose reach is its keys reads and changes no other key. Any other command may use every key of
+ *              its shards.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -29,8 +30,8 @@ export class ShownKeys {
   }
 
   /**
-   * Returns the position that an operation shows of a latched shard before it uses a key: FCALL, for example, shows FUNCTION LOAD. Call it after
-   * `ctx.begin`.
+   * Returns the position that an operation shows of a latched shard before it uses a key: FCALL, for example, shows
+   * FUNCTION LOAD. Call it after `ctx.begin`.
    */
   atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
@@ -40,7 +41,10 @@ export class ShownKeys {
     return journal.changes.lastChangeOfAll(journal.latchedHead());
   }
 
-  /** Notes the keys of a command that has run. `additions` is that of `changes` before the command; they differ if it has removed an expired key. */
+  /**
+   * Notes the keys of a command that has run. `additions` is that of `changes` before the command; they differ if it
+   * has removed an expired key.
+   */
   record(command: Command, args: Args, changes: KeyChanges, additions: number): void {
     const { ctx, router } = this;
     const hasChanged = ctx.dirty > 0 || ctx.hasExplicitEffects || changes.additions !== additions;

@@ -1,7 +1,7 @@
 /**
- * Where the replies that acknowledge a change are in the reply buffer. If the disk fails, the records of these changes are in memory only,
- * and would be lost if the process ended: the outbox (src/server/net/outbox.ts) sends an error instead of these replies. Replies to reads are sent
- * unchanged.
+ * Where the replies that acknowledge a change are in the reply buffer. If the disk fails, the records of these changes
+ * are in memory only, and would be lost if the process ended: the outbox (src/server/net/outbox.ts) sends an error
+ * instead of these replies. Replies to reads are sent unchanged.
  *
  *   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     in ascending order of the position in the
  *           buffer
@@ -83,8 +83,8 @@ export class WrittenReplies {
 }
 
 /**
- * Copies the replies `bytes`, which began at `start` of the buffer, and replaces each one that acknowledges a change by the result of
- * `error`. Replies that are errors stay.
+ * Copies the replies `bytes`, which began at `start` of the buffer, and replaces each one that acknowledges a change by
+ * the result of `error`. Replies that are errors stay.
  */
 export function withErrors(bytes: Buffer, start: number, offsets: Int32Array, error: () => Buffer): Buffer {
   const parts: Buffer[] = [];

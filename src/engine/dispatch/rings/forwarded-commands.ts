@@ -55,7 +55,10 @@ export class ForwardedCommands {
     return this.freeRequests.length === this.sessions.length;
   }
 
-  /** Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a message. */
+  /**
+   * Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a
+   * message.
+   */
   forward(session: Session, command: Command, args: Args, owner: number): boolean {
     const { transport, executor, reads, counters } = this.deps;
     if (forwardMessageBytes(args) > transport.maxMessageBytes(owner)) return false;
@@ -92,8 +95,8 @@ export class ForwardedCommands {
   }
 
   /**
-   * Sends the reply that begins at `start` of the reply buffer to `worker`, whose client the command came from. That worker delays it until
-   * the changes that it shows are durable. A reply that is cut travels as an empty one.
+   * Sends the reply that begins at `start` of the reply buffer to `worker`, whose client the command came from. That
+   * worker delays it until the changes that it shows are durable. A reply that is cut travels as an empty one.
    */
   sendReply(worker: number, request: number, start: number): void {
     const { transport, executor, reply } = this.deps;

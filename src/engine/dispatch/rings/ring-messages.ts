@@ -7,17 +7,22 @@
  *   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count, bit 31 as above
  *             f64 ms that the command ran | u32 shards[count] | reply bytes
  *
- * SERVED ends the waiting of a blocked client (rule "serve before release"); the sender has taken the client's claim word.
+ * SERVED ends the waiting of a blocked client (rule "serve before release"); the sender has taken the client's claim
+ * word.
  *
- * The shards of a REPLY or a SERVED are those whose changes it shows: the client gets the reply when their journals are as durable as
- * their policies require (rule "durable before visible"). A REPLY shows them up to a position only (BatchEffects.shown).
+ * The shards of a REPLY or a SERVED are those whose changes it shows: the client gets the reply when their journals are
+ * as durable as their policies require (rule "durable before visible"). A REPLY shows them up to a position only
+ * (BatchEffects.shown).
  *
  * `request` identifies the waiting connection of the sender of a FORWARD; the REPLY returns it.
  */
 import { Args } from '../../../resp/args.ts';
 
 export const MESSAGE = { forward: 1, reply: 2, served: 3 } as const;
-/** How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again` means that the command must run again. */
+/**
+ * How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again` means that the command
+ * must run again.
+ */
 export const SERVED_KIND = { reply: 0, timeout: 1, error: 2, again: 3 } as const;
 
 const FORWARD_HEADER_BYTES = 24;
@@ -129,7 +134,10 @@ export function decodeForward(buf: Buffer, start: number, end: number): Forward 
   };
 }
 
-/** Encodes a REPLY with the bytes reply[start, end), which show changes in the first `shardCount` of `shards`. `positions` is indexed by shard. */
+/**
+ * Encodes a REPLY with the bytes reply[start, end), which show changes in the first `shardCount` of `shards`.
+ * `positions` is indexed by shard.
+ */
 export function encodeReply(
   request: number,
   shards: Int32Array,

@@ -1,6 +1,7 @@
 /**
- * Messages between this worker and the others, through one ring for each direction of each pair (native-free-shm/sync/ring.ts). A message that
- * finds its ring full waits here; the order is kept. `publish` makes messages visible, once per batch.
+ * Messages between this worker and the others, through one ring for each direction of each pair
+ * (native-free-shm/sync/ring.ts). A message that finds its ring full waits here; the order is kept. `publish` makes
+ * messages visible, once per batch.
  */
 import { MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
 import type { RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';

@@ -3,14 +3,16 @@
  *
  *   the handler finds nothing ──► block: a ticket, and requests in the queues of the keys' shards ──► the session is parked
  *
- *   The waiting ends when a thread takes the client's claim word: a command of any thread that serves the client, the timeout, CLIENT
+ *   The waiting ends when a thread takes the client's claim word: a command of any thread that serves the client, the
+ *   timeout, CLIENT
  *   UNBLOCK, or the end of the connection. Other threads then send a SERVED message.
  *
  * Invariant 1: a blocked session is parked, and only here.
- * Invariant 2: a thread takes the claim word before it replies; if that fails, another thread has ended the waiting. For each claim that
- *              another thread took, a SERVED message arrives, even if the client has disconnected: it says which requests are left to be
- *              removed.
- * Invariant 3: requests that have ended are removed later, under the latch of their shard. They have no effect any more.
+ * Invariant 2: a thread takes the claim word before it replies; if that fails, another thread has ended the waiting.
+ *              For each claim that another thread took, a SERVED message arrives, even if the client has disconnected:
+ *              it says which requests are left to be removed.
+ * Invariant 3: requests that have ended are removed later, under the latch of their shard. They have no effect any
+ *              more.
  */
 
 import {
@@ -72,7 +74,10 @@ export class BlockedClients implements WaitingClients {
   private readonly nowMs: () => number;
   private readonly schedule: (atMs: number) => void;
   private answers: BlockedAnswers | null = null;
-  /** The blocked commands by session id. This includes clients that have disconnected, until their SERVED message arrives. */
+  /**
+   * The blocked commands by session id. This includes clients that have disconnected, until their SERVED message
+   * arrives.
+   */
   private readonly blocked = new Map<number, BlockedCommand>();
   private readonly deadlines = new DeadlineQueue<BlockedCommand>();
   /** When `expire` will be called, monotonic ms. */
@@ -125,8 +130,9 @@ export class BlockedClients implements WaitingClients {
   // ---- begin
 
   /**
-   * Blocks the session of the running command on the `keys` key arguments from `first` on. The command later runs again with `args`. A `timeoutMs` of
-   * 0 means no timeout; with `runsAgain` the command runs again after the timeout. Returns false if there is no memory.
+   * Blocks the session of the running command on the `keys` key arguments from `first` on. The command later runs again
+   * with `args`. A `timeoutMs` of 0 means no timeout; with `runsAgain` the command runs again after the timeout.
+   * Returns false if there is no memory.
    */
   block(
     ctx: Operation,
@@ -285,7 +291,10 @@ export class BlockedClients implements WaitingClients {
     this.endDurable();
   }
 
-  /** Requests a sync, unless the client waits only for replicas: then each sync would wake this thread, which would request the next. */
+  /**
+   * Requests a sync, unless the client waits only for replicas: then each sync would wake this thread, which would
+   * request the next.
+   */
   private awaitSync({ server }: Session, positions: readonly number[]): void {
     if (!areSynced(server.journals, positions)) this.answers!.executor.awaitJournal(positions);
   }
@@ -301,7 +310,10 @@ export class BlockedClients implements WaitingClients {
     if (this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
   }
 
-  /** Takes the client's claim word. Returns false if another thread has ended the waiting; its SERVED message will arrive. */
+  /**
+   * Takes the client's claim word. Returns false if another thread has ended the waiting; its SERVED message will
+   * arrive.
+   */
   private claim({ session, ticket }: BlockedCommand): boolean {
     return this.clients.claim(this.clients.claimIndex(session.record), ticket);
   }
@@ -361,8 +373,8 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Ends blocked writes when the server has become a replica, because only its master hands out elements. WAIT and WAITAOF end, too: a
-   * synchronization may drop their writes, and the offsets of the new history would confirm them.
+   * Ends blocked writes when the server has become a replica, because only its master hands out elements. WAIT and
+   * WAITAOF end, too: a synchronization may drop their writes, and the offsets of the new history would confirm them.
    */
   endWrites(): void {
     for (const blocked of [...this.blocked.values()])
@@ -371,7 +383,8 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Ends the waits in shards that this node no longer serves. Returns false if another thread has claimed a client, whose SERVED message is due.
+   * Ends the waits in shards that this node no longer serves. Returns false if another thread has claimed a client,
+   * whose SERVED message is due.
    */
   endInShards(isInside: (shard: number) => boolean): boolean {
     let hasEnded = true;
@@ -412,7 +425,9 @@ export class BlockedClients implements WaitingClients {
     refuseByRights(session, command, args);
   }
 
-  /** Sends the reply. The third parameter describes the command that served the client (rule "durable before visible"). */
+  /**
+   * Sends the reply. The third parameter describes the command that served the client (rule "durable before visible").
+   */
   private answer(
     blocked: BlockedCommand,
     write: (reply: ReplyWriter) => void,

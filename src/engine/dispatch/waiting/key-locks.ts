@@ -1,6 +1,6 @@
 /**
- * Finds the commands that must wait for MIGRATE (rule "a moving key does not change"). It is asked under the latches, and only if one of their
- * shards has INTEREST.locks. The end of a lock wakes all workers.
+ * Finds the commands that must wait for MIGRATE (rule "a moving key does not change"). It is asked under the latches,
+ * and only if one of their shards has INTEREST.locks. The end of a lock wakes all workers.
  */
 
 import { Args } from '../../../resp/args.ts';

@@ -1,4 +1,7 @@
-/** A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt (src/storage/keyspace/rdb/payload-build.ts). */
+/**
+ * A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt
+ * (src/storage/keyspace/rdb/payload-build.ts).
+ */
 import {
   type CleanupSteps,
   type DeferredCleanup,
@@ -27,7 +30,10 @@ export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, arg
   return new PayloadBuild(ks, payload, (start, end) => ctx.records.prepare(shard, start, end), source);
 }
 
-/** Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next event loop iteration. */
+/**
+ * Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next
+ * event loop iteration.
+ */
 export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): Verdict {
   if (!executor.latching.acquireWaiting(priority)) return BUSY;
   try {

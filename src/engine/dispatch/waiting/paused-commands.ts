@@ -1,6 +1,6 @@
 /**
- * Commands that wait for CLIENT PAUSE, a brief load, or snapshot memory (rule "announce before changing").
- * They have not begun to run. Afterwards each goes through the dispatcher as if it had just arrived, in the order of arrival.
+ * Commands that wait for CLIENT PAUSE, a brief load, or snapshot memory (rule "announce before changing"). They have
+ * not begun to run. Afterwards each goes through the dispatcher as if it had just arrived, in the order of arrival.
  */
 
 import type { Args } from '../../../resp/args.ts';

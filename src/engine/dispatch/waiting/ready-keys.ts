@@ -1,21 +1,26 @@
 /**
- * Serves blocked clients when a command has changed the keys that they wait for: at the end of the command, under its latches, first come
- * first served (rule "serve before release"). Each client is served by a command context of its own under the latches that are held
- * already: its command is taken from the queue, the client is claimed, the handler runs, and the effects are published. That can make keys
- * of other clients ready.
+ * Serves blocked clients when a command has changed the keys that they wait for: at the end of the command, under its
+ * latches, first come first served (rule "serve before release"). Each client is served by a command context of its own
+ * under the latches that are held already: its command is taken from the queue, the client is claimed, the handler
+ * runs, and the effects are published. That can make keys of other clients ready.
  *
  *   command publishes ──► ready: its keys that clients wait for ──► serve: per key, client after client ──► the latches are released
- *   a client needs another shard (BLMOVE): its latch is tried for some microseconds. If it is busy, the key's shard is *settling*
- *   (INTEREST.settling): no other command runs there until this thread has both latches (`settle`, called by the event loop, which holds no
+ *   a client needs another shard (BLMOVE): its latch is tried for some microseconds. If it is busy, the key's shard is
+ *   *settling*
+ *   (INTEREST.settling): no other command runs there until this thread has both latches (`settle`, called by the event
+ *   loop, which holds no
  *   latch while it waits).
  *
- * The alternative was to take all latches that a client of the shard might need before each write. The bit costs other commands only one
- * test of a word that they read anyway.
+ * The alternative was to take all latches that a client of the shard might need before each write. The bit costs other
+ * commands only one test of a word that they read anyway.
  *
- * Invariant 1: no command runs between a change and the serving of the clients that wait for it, so none can take the element.
+ * Invariant 1: no command runs between a change and the serving of the clients that wait for it, so none can take the
+ *              element.
  * Invariant 2: a client is claimed when it is certain that its command will reply, and before anything changes.
- * Invariant 3: a claimed client gets a SERVED message after the latches are released (rule "nothing fails under a latch").
- * Invariant 4: INTEREST.settling of a shard is set while `SHARD.settlers`, the number of threads with unserved clients there, is not 0.
+ * Invariant 3: a claimed client gets a SERVED message after the latches are released
+ *              (rule "nothing fails under a latch").
+ * Invariant 4: INTEREST.settling of a shard is set while `SHARD.settlers`, the number of threads with unserved clients
+ *              there, is not 0.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -69,7 +74,9 @@ export class ReadyKeys {
   private readonly readyEntries: number[] = [];
   private head = 0;
   private serving = false;
-  /** A flag for each shard: 1 if it is latched, by the command or for blocked clients. The latter are also in `extra`. */
+  /**
+   * A flag for each shard: 1 if it is latched, by the command or for blocked clients. The latter are also in `extra`.
+   */
   private readonly latched: Uint8Array;
   private readonly extra: number[] = [];
   /** Keys with a client that needs a busy latch, and the shards that are needed. */
@@ -282,7 +289,10 @@ export class ReadyKeys {
     return SERVED;
   }
 
-  /** Returns an error if the client's command may no longer run, because the server or the rights of its user have changed while it waited. */
+  /**
+   * Returns an error if the client's command may no longer run, because the server or the rights of its user have
+   * changed while it waited.
+   */
   private refuse(command: Command): string | null {
     if (command.isWrite && (this.ctx.process![PROCESS.state] & STATE.readOnly) !== 0) return ROLE_CHANGED;
     const user = this.users.withNumber(this.clients.userNumber(this.who.record));
@@ -290,8 +300,8 @@ export class ReadyKeys {
   }
 
   /**
-   * Reduces `ctx.held` to latched shards. If the command needs all of its shards, tries to latch the others. Returns false if one was busy, and
-   * `needed` has the shards.
+   * Reduces `ctx.held` to latched shards. If the command needs all of its shards, tries to latch the others. Returns
+   * false if one was busy, and `needed` has the shards.
    */
   private latchFor(command: Command): boolean {
     const { ctx, executor, latched, extra } = this;
@@ -383,8 +393,8 @@ export class ReadyKeys {
   }
 
   /**
-   * Tries to get all latches that are needed, and serves the clients. Returns false if one was busy; this thread will then be woken. With
-   * `mayPrioritize` it may request priority after several failures (rule "wait without latches").
+   * Tries to get all latches that are needed, and serves the clients. Returns false if one was busy; this thread will
+   * then be woken. With `mayPrioritize` it may request priority after several failures (rule "wait without latches").
    */
   settle(mayPrioritize: boolean): boolean {
     const { ctx, executor, needed, settling } = this;

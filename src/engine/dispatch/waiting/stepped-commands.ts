@@ -35,8 +35,8 @@ export class StepRun {
   }
 
   /**
-   * Runs steps for one slice. Returns DONE, BUSY (this thread will be woken), or GATE: the command is tried again in the next event loop
-   * iteration. Throws what a step has thrown before its first change.
+   * Runs steps for one slice. Returns DONE, BUSY (this thread will be woken), or GATE: the command is tried again in
+   * the next event loop iteration. Throws what a step has thrown before its first change.
    */
   advance(db: number, priority: boolean, uptimeMs: () => number): Verdict {
     const endMs = uptimeMs() + SLICE_MS;

@@ -1,5 +1,6 @@
 /**
- * The commands that wait for latches: those of this worker's clients, and forwarded ones. They are retried each time the thread is woken.
+ * The commands that wait for latches: those of this worker's clients, and forwarded ones. They are retried each time
+ * the thread is woken.
  *
  * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
  * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
@@ -46,7 +47,9 @@ const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
 interface WaitingCommand {
   /** The client's session, or null if another worker forwarded the command. */
   readonly session: Session | null;
-  /** The worker that forwarded it, and that worker's number for the request. Both are -1 for a command of this worker. */
+  /**
+   * The worker that forwarded it, and that worker's number for the request. Both are -1 for a command of this worker.
+   */
   readonly sender: number;
   readonly request: number;
   /** Shared record of the client. */
@@ -89,7 +92,8 @@ export interface WaitingCommandsDeps {
 }
 
 /**
- * Returns the gate's error or null. The value that a command is building must not count against it, so maxmemory decides only before the first step.
+ * Returns the gate's error or null. The value that a command is building must not count against it, so maxmemory
+ * decides only before the first step.
  */
 function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
   if (build === null) return refuseByState(command, facts, bits);
@@ -115,7 +119,10 @@ export class WaitingCommands {
     return this.items.length === 0;
   }
 
-  /** Parks the session of a command that did not get its latches. `tracks` is true if the keys that it reads are tracked. */
+  /**
+   * Parks the session of a command that did not get its latches. `tracks` is true if the keys that it reads are
+   * tracked.
+   */
   add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
     session.park();
     this.items.push({
@@ -168,7 +175,9 @@ export class WaitingCommands {
       latchPriority.end();
   }
 
-  /** Commands in steps share one slice and take turns, so other clients wait no longer for many of them than for one. */
+  /**
+   * Commands in steps share one slice and take turns, so other clients wait no longer for many of them than for one.
+   */
   private attemptAll(): void {
     const { server, transport } = this.deps;
     const { items } = this;
@@ -198,7 +207,9 @@ export class WaitingCommands {
     if (readyKeys.settle(priority) || !latchPriority.requested()) this.prioritized = null;
   }
 
-  /** Tries to run a command. Returns false if it keeps waiting; this thread is then woken when it should be tried again. */
+  /**
+   * Tries to run a command. Returns false if it keeps waiting; this thread is then woken when it should be tried again.
+   */
   private attempt(item: WaitingCommand): boolean {
     const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
     const { large, placement } = executor.ctx;
@@ -266,7 +277,10 @@ export class WaitingCommands {
     return confirmed === RUN ? outcome : confirmed;
   }
 
-  /** Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its placement makes it wait. */
+  /**
+   * Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its
+   * placement makes it wait.
+   */
   private run(item: WaitingCommand, bits: number, isHeld: boolean): Verdict {
     const { executor, reply, facts, server, timing, transactions, latchPriority } = this.deps;
     server.users.sync();
@@ -312,7 +326,10 @@ export class WaitingCommands {
     return outcome;
   }
 
-  /** Checks the user's rights again, because they may have changed while the command waited. EXEC checks those of queued commands. */
+  /**
+   * Checks the user's rights again, because they may have changed while the command waited. EXEC checks those of queued
+   * commands.
+   */
   private refuseUser({ session, record, command, args, db }: WaitingCommand): string | null {
     const { users, clients } = this.deps.server;
     if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);

@@ -1,4 +1,7 @@
-/** The CLUSTER commands that change the state, with the replies of Redis. Each checks everything before its first change. */
+/**
+ * The CLUSTER commands that change the state, with the replies of Redis. Each checks everything before its first
+ * change.
+ */
 import type { BusState } from './bus-state.ts';
 import type { BusCommand, BusReply } from './bus-types.ts';
 import { runElection } from './elections.ts';

@@ -1,4 +1,7 @@
-/** The protocol of Redis Cluster as a function of state, event and time. It has no socket, file, timer or clock. See README.md. */
+/**
+ * The protocol of Redis Cluster as a function of state, event and time. It has no socket, file, timer or clock. See
+ * README.md.
+ */
 import { runCommand } from './bus-commands.ts';
 import { BusState, TICK_MS } from './bus-state.ts';
 import type { BusEvent, BusOutput, BusSettings, ClusterConfig, LocalFacts } from './bus-types.ts';
@@ -17,7 +20,10 @@ import { answer, onSaved, showChanges, startSave } from './step-results.ts';
 
 export type { BusState };
 
-/** Creates the state of the core. `config` is null for a new node. `random` gives numbers in [0, 1); the ids of nodes come from it. */
+/**
+ * Creates the state of the core. `config` is null for a new node. `random` gives numbers in [0, 1); the ids of nodes
+ * come from it.
+ */
 export function createBus(
   config: ClusterConfig | null,
   settings: BusSettings,
@@ -38,8 +44,8 @@ export function createBus(
 }
 
 /**
- * Handles one event, changes `state` in place, and returns the outputs. `now` is in Unix milliseconds, and may jump. Timeouts use `monotonicNow`;
- * its default is `now` without the backward jumps.
+ * Handles one event, changes `state` in place, and returns the outputs. `now` is in Unix milliseconds, and may jump.
+ * Timeouts use `monotonicNow`; its default is `now` without the backward jumps.
  */
 export function step(
   state: BusState,

@@ -69,9 +69,14 @@ export type LinkId = number;
 
 /** What the core must know about the rest of the process. */
 export interface LocalFacts {
-  /** The end of a master's stream. For a replica it is what it has applied of its current master's stream, or 0 before the first sync. */
+  /**
+   * The end of a master's stream. For a replica it is what it has applied of its current master's stream, or 0 before
+   * the first sync.
+   */
   offset: number;
-  /** The time since a replica last heard its master, or since the link broke. It is Infinity if the link was never up. */
+  /**
+   * The time since a replica last heard its master, or since the link broke. It is Infinity if the link was never up.
+   */
   masterSilenceMs: number;
   /** A worker is stuck. The node then sends nothing, so the others replace it. */
   isStuck: boolean;
@@ -96,9 +101,15 @@ export type BusCommand =
   | { name: 'failover'; mode: 'default' | 'force' | 'takeover' }
   | { name: 'reset'; isHard: boolean; hasKeys: boolean }
   | { name: 'count-failure-reports'; node: string }
-  /** The switch of an atomic migration: this node claims slots of `node`, or its own, with a new epoch in (`epoch`, `maxEpoch`]. */
+  /**
+   * The switch of an atomic migration: this node claims slots of `node`, or its own, with a new epoch in (`epoch`,
+   * `maxEpoch`].
+   */
   | { name: 'take-slots'; slots: SlotRange[]; node: string; epoch: number; maxEpoch?: number }
-  /** This comes after loading, with the slots that have keys here. A master takes those without an owner and marks those of others as importing. */
+  /**
+   * This comes after loading, with the slots that have keys here. A master takes those without an owner and marks those
+   * of others as importing.
+   */
   | { name: 'adopt-slots'; slots: SlotRange[] };
 
 /** An error begins with its code: `ERR …`. */
@@ -139,7 +150,10 @@ export type LocalOutput =
   | { type: 'promote'; dropsData: boolean }
   /** Another master has taken these slots: delete their keys. */
   | { type: 'drop-keys'; slots: SlotRange[] }
-  /** Hold writes, expiry and the pings of the stream until `resume`, and answer with `paused`. It may come again before `resume`. */
+  /**
+   * Hold writes, expiry and the pings of the stream until `resume`, and answer with `paused`. It may come again before
+   * `resume`.
+   */
   | { type: 'pause'; pause: number }
   | { type: 'resume' }
   | { type: 'reply'; request: number; reply: BusReply };

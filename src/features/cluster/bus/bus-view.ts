@@ -13,8 +13,8 @@ export function peerOfLink(state: BusState, link: LinkId): string | null {
 }
 
 /**
- * Returns the content of nodes.conf. Released slots are left out: after a restart they would look like a claim with the newest epoch of their
- * former owner.
+ * Returns the content of nodes.conf. Released slots are left out: after a restart they would look like a claim with the
+ * newest epoch of their former owner.
  */
 export function configOf(state: BusState): ClusterConfig {
   const members = state.nodes().filter((node) => node.handshake === null);
@@ -24,7 +24,10 @@ export function configOf(state: BusState): ClusterConfig {
   );
 }
 
-/** Returns the cluster as the workers must see it: without the slots and the role that this node has gained but not saved yet. */
+/**
+ * Returns the cluster as the workers must see it: without the slots and the role that this node has gained but not
+ * saved yet.
+ */
 export function viewOf(state: BusState): BusView {
   const view = describe(
     state,
@@ -34,7 +37,10 @@ export function viewOf(state: BusState): BusView {
   return Object.assign(view, { isUp: state.isUp });
 }
 
-/** Keeps unsaved gains of role and slots out of the view. A crash would undo them, and the writes that they allowed would be lost. */
+/**
+ * Keeps unsaved gains of role and slots out of the view. A crash would undo them, and the writes that they allowed
+ * would be lost.
+ */
 function hideUnsavedGains(state: BusState, view: ClusterConfig): void {
   const own = view.nodes[0];
   if (state.myself.isMaster && state.following !== null) {

@@ -31,7 +31,10 @@ export function runElection(state: BusState): void {
   replaceMaster(state, master, election.epoch);
 }
 
-/** Counts only the votes of current voters. A voter may have been replaced since its vote, and with its successor one group would count twice. */
+/**
+ * Counts only the votes of current voters. A voter may have been replaced since its vote, and with its successor one
+ * group would count twice.
+ */
 function countVotes(state: BusState, { votes }: Election): number {
   return state.voters().filter((node) => votes.has(node)).length;
 }
@@ -78,7 +81,10 @@ function startWhenDue(state: BusState, master: KnownNode, election: Election): v
   state.afterSave({ type: 'vote-request', election });
 }
 
-/** Returns a header for an election. Requests and votes name their election by `currentEpoch`, which may have risen during the save. */
+/**
+ * Returns a header for an election. Requests and votes name their election by `currentEpoch`, which may have risen
+ * during the save.
+ */
 function headerIn(state: BusState, epoch: number): Header {
   return { ...headerOf(state), currentEpoch: epoch };
 }

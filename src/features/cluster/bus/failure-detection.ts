@@ -1,4 +1,7 @@
-/** A silent node is suspected. It has failed when a majority of the masters suspects it. The state of the cluster follows from that. */
+/**
+ * A silent node is suspected. It has failed when a majority of the masters suspects it. The state of the cluster
+ * follows from that.
+ */
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, NEVER } from './known-node.ts';
@@ -96,7 +99,10 @@ function servesAllSlots(voters: KnownNode[]): boolean {
   return voters.reduce((sum, node) => sum + (node.health === 'failed' ? 0 : countSlots(node.slots)), 0) === SLOTS;
 }
 
-/** Returns true while this master, after it was down or cut off, must take no writes: the others need time to tell it about a successor. */
+/**
+ * Returns true while this master, after it was down or cut off, must take no writes: the others need time to tell it
+ * about a successor.
+ */
 function mayBeReplaced(state: BusState, reachable: KnownNode[]): boolean {
   const rejoinMs = Math.min(Math.max(state.settings.nodeTimeoutMs, MIN_REJOIN_MS), MAX_REJOIN_MS);
   if (state.now - state.startedAt < START_DELAY_MS || state.now - state.inMinorityAt < rejoinMs) return true;

@@ -5,7 +5,10 @@ import { demand, ID_BYTES, readAddress, readId, readLong, readName, writeAddress
 export const GOSSIP_BYTES = 104;
 const AT = { pingSent: 40, pongReceived: 44, ip: 48, mainPort: 94, busPort: 96, flags: 98, otherPort: 100 };
 
-/** Redis 8 and Valkey give the numbers from 4 on different meanings. They are skipped, except for the zone, which only Valkey has. */
+/**
+ * Redis 8 and Valkey give the numbers from 4 on different meanings. They are skipped, except for the zone, which only
+ * Valkey has.
+ */
 const EXTENSION = { hostname: 0, humanName: 1, forgotten: 2, groupId: 3, zone: 8 };
 const EXTENSION_HEAD = 8;
 

@@ -23,7 +23,8 @@ export function onPacket(state: BusState, link: Link, packet: Packet): void {
   else if (sender === undefined && type === 'meet') onStrangerMeet(state, addressOf(header, link));
   if (type !== 'ping' && type !== 'meet') return;
   if (link.id < 0) learnOwnIp(state, link, type === 'meet');
-  // The pong follows any UPDATE, so a master that returns hears of its successor before it counts this node as reachable.
+  // The pong follows any UPDATE, so a master that returns hears of its successor before it counts this node as
+  // reachable.
   answerPing(state, link);
 }
 
@@ -69,7 +70,10 @@ function onHeartbeat(state: BusState, sender: KnownNode, link: Link, packet: Hea
   learnDetails(state, sender, packet);
 }
 
-/** Stores a node's offset. Returns true if a replica has reached or left offset 0, where it has no data and clients are not sent to it. */
+/**
+ * Stores a node's offset. Returns true if a replica has reached or left offset 0, where it has no data and clients are
+ * not sent to it.
+ */
 export function recordOffset(state: BusState, node: KnownNode, offset: number): boolean {
   const isNews = !node.isMaster && (offset === 0) !== (node.offset === 0);
   state.needsView ||= isNews;

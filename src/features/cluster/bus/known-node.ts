@@ -46,7 +46,9 @@ export class KnownNode {
   /** The highest epoch that it had as a master. */
   epoch = 0;
   slots: SlotRange[] = [];
-  /** The part of `slots` that it no longer claims. Clients go there until another master claims them, with any epoch. */
+  /**
+   * The part of `slots` that it no longer claims. Clients go there until another master claims them, with any epoch.
+   */
   released: SlotRange[] = [];
   /** The time at which its role or epoch last changed here. */
   changedAt = NEVER;

@@ -63,7 +63,10 @@ export function closeLink(state: BusState, link: Link | null): void {
   state.outputs.push({ type: 'close', link: link.id });
 }
 
-/** Assigns an accepted link to a peer and closes the older one. A peer dials again only after it has given up its older link. */
+/**
+ * Assigns an accepted link to a peer and closes the older one. A peer dials again only after it has given up its older
+ * link.
+ */
 export function bindAccepted(state: BusState, link: Link, node: KnownNode): void {
   closeLink(state, node.accepted);
   node.accepted = link;
@@ -86,12 +89,17 @@ export function answerPing(state: BusState, link: Link): void {
   sendHeartbeat(state, link, 'pong');
 }
 
-/** Answers the pings that came while this node was stuck. Redis sends no second ping on a link before the first has its answer. */
+/**
+ * Answers the pings that came while this node was stuck. Redis sends no second ping on a link before the first has its
+ * answer.
+ */
 export function answerOwedPings(state: BusState): void {
   for (const link of state.links.values()) if (link.owesPong) answerPing(state, link);
 }
 
-/** Returns how long an awaited node has sent nothing. Any packet counts: a pong may wait behind many published messages. */
+/**
+ * Returns how long an awaited node has sent nothing. Any packet counts: a pong may wait behind many published messages.
+ */
 export function silenceOf(node: KnownNode, now: number): number {
   return node.awaitedSince === NEVER ? 0 : now - Math.max(node.awaitedSince, node.packetAt);
 }

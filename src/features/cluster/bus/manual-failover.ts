@@ -1,10 +1,16 @@
-/** CLUSTER FAILOVER: the master holds its writes and names its final offset. The replica asks for votes when it has reached that. */
+/**
+ * CLUSTER FAILOVER: the master holds its writes and names its final offset. The replica asks for votes when it has
+ * reached that.
+ */
 import type { BusState } from './bus-state.ts';
 import type { KnownNode } from './known-node.ts';
 import { headerOf, sendNews, sendTo } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 
-/** The replica gives up after this time. The master waits twice as long, so that the news of a late win still finds it paused. */
+/**
+ * The replica gives up after this time. The master waits twice as long, so that the news of a late win still finds it
+ * paused.
+ */
 const ATTEMPT_MS = 5000;
 
 /** Starts a manual failover on the replica. With `isForced` it does not ask the master. */

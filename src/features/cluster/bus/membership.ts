@@ -104,7 +104,9 @@ export function moveTo(state: BusState, node: KnownNode, address: Address): void
   state.changed();
 }
 
-/** Learns this node's address from a link. Without cluster-announce-ip, it is the one at which others reach the node. */
+/**
+ * Learns this node's address from a link. Without cluster-announce-ip, it is the one at which others reach the node.
+ */
 export function learnOwnIp(state: BusState, link: Link, isMeet: boolean): void {
   const { address, isUnconfirmed } = state.myself;
   // The address in nodes.conf is wrong if the node has moved while it was down.

@@ -26,7 +26,10 @@ export function headerOf(state: BusState): Header {
   };
 }
 
-/** Returns true if the link is up and this node is not stuck. A stuck node sends nothing, because its peers take any packet as a sign of life. */
+/**
+ * Returns true if the link is up and this node is not stuck. A stuck node sends nothing, because its peers take any
+ * packet as a sign of life.
+ */
 export function canSend(state: BusState, link: Link | null): link is Link {
   return link?.isUp === true && !state.facts.isStuck;
 }
@@ -101,7 +104,7 @@ function extensionsFor(state: BusState, receiver: KnownNode | null): Extensions 
     const seconds = Math.floor((until - state.now) / 1000) - 1;
     if (seconds > 0 && forgotten.length < MAX_ENTRIES) forgotten.push({ id, seconds });
   }
-  // The group must fit the role in the header. If a master names the group that it is about to join, Valkey takes its next packets for those of
-  // a deposed master with an old epoch, and ignores them for ever.
+  // The group must fit the role in the header. If a master names the group that it is about to join, Valkey takes its
+  // next packets for those of a deposed master with an old epoch, and ignores them for ever.
   return { hostname, humanName, zone, groupId: state.savedClaim.groupId, forgotten };
 }

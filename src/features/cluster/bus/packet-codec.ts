@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the packets, as Redis 7 and 8 and Valkey send them. docs/internals/formats.md has the layout. `isTls` is the setting
- * tls-cluster.
+ * Encodes and decodes the packets, as Redis 7 and 8 and Valkey send them. docs/internals/formats.md has the layout.
+ * `isTls` is the setting tls-cluster.
  */
 import { decodeExtensions, decodeGossip, encodeExtensions, encodeGossip, GOSSIP_BYTES } from './heartbeat-codec.ts';
 import { FLAG, type Header, type Heartbeat, PACKET_TYPES, type Packet } from './packet.ts';
@@ -62,7 +62,10 @@ export function senderOf(bytes: Buffer): string {
   return bytes.toString('latin1', AT.sender, SENDER_END);
 }
 
-/** Returns null if the packet is malformed, or of an unknown version or type. The channel and the message of a publication are views of `bytes`. */
+/**
+ * Returns null if the packet is malformed, or of an unknown version or type. The channel and the message of a
+ * publication are views of `bytes`.
+ */
 export function decodePacket(bytes: Buffer, isTls: boolean): Packet | null {
   if (bytes.length < HEADER_BYTES || packetLength(bytes) !== bytes.length) return null;
   const type = PACKET_TYPES.at(bytes.readUInt16BE(AT.type));

@@ -28,7 +28,10 @@ export const FLAG = {
   handshake: 32,
   noAddress: 64,
   noFailover: 512,
-  /** This flag of a header means that the sender knows the extensions of Redis 7.2. Redis 7.0 logs a warning for each of them. */
+  /**
+   * This flag of a header means that the sender knows the extensions of Redis 7.2. Redis 7.0 logs a warning for each of
+   * them.
+   */
   extensions: 1024,
 } as const;
 

@@ -1,4 +1,6 @@
-/** A replica changes its master by itself: if that has become a replica, or if another master has lost all its replicas. */
+/**
+ * A replica changes its master by itself: if that has become a replica, or if another master has lost all its replicas.
+ */
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, NEVER } from './known-node.ts';
 import { followSuccessor, makeReplica } from './node-roles.ts';
@@ -32,7 +34,10 @@ function findOrphan(state: BusState): KnownNode | null {
   return orphan;
 }
 
-/** Returns the replica that should move, or null. All replicas must choose the same one: the smallest id in the largest groups. */
+/**
+ * Returns the replica that should move, or null. All replicas must choose the same one: the smallest id in the largest
+ * groups.
+ */
 function spareReplica(state: BusState): KnownNode | null {
   const replicas = state.nodes().filter((node) => node.master?.health === 'ok' && node.health === 'ok');
   const groups = [...Map.groupBy(replicas, (node) => node.master).values()];

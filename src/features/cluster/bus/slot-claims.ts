@@ -1,4 +1,7 @@
-/** Handles what other nodes say about their role and their slots. Of two claims for a slot, the one with the higher epoch wins. */
+/**
+ * Handles what other nodes say about their role and their slots. Of two claims for a slot, the one with the higher
+ * epoch wins.
+ */
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusState } from './bus-state.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
@@ -8,7 +11,10 @@ import { broadcast, headerOf, send } from './outgoing-packets.ts';
 import type { Header } from './packet.ts';
 import { intersect, sameSlots, subtract, union } from './slot-ranges.ts';
 
-/** Learns the sender's role and slots from a header. `askedAt` is the time of the ping that this header answers, or NEVER. */
+/**
+ * Learns the sender's role and slots from a header. `askedAt` is the time of the ping that this header answers, or
+ * NEVER.
+ */
 export function learnClaim(state: BusState, sender: KnownNode, header: Header, link: Link, askedAt: number): void {
   // A packet on one link can overtake a packet on the other. Only the answer to a later ping is certainly newer.
   if (goesBack(sender, header) && askedAt <= sender.changedAt) {
@@ -82,7 +88,8 @@ function acceptClaim(state: BusState, claimant: KnownNode, epoch: number, slots:
   const lost = intersect(won, state.myself.head.slots);
   assignSlots(state, won, claimant);
   if (lost.length === 0) return;
-  // This node will delete the keys. The claimant may die before all have heard it, and its replicas must inherit the slots.
+  // This node will delete the keys. The claimant may die before all have heard it, and its replicas must inherit the
+  // slots.
   if (state.myself.isMaster && !wasInMyGroup)
     broadcast(state, { type: 'update', header: headerOf(state), node: claimant.id, epoch, slots });
   onGroupLoss(state, lost, claimant, wasInMyGroup || sameSlots(lost, slots));
@@ -95,7 +102,10 @@ function onGroupLoss(state: BusState, lost: SlotRange[], winner: KnownNode, isFa
   else if (myself.isMaster) state.lostSlots = union(state.lostSlots, lost);
 }
 
-/** Gives this node a new epoch if it shares one with `other` and has the smaller id. Two masters with one epoch could both keep a slot. */
+/**
+ * Gives this node a new epoch if it shares one with `other` and has the smaller id. Two masters with one epoch could
+ * both keep a slot.
+ */
 function resolveCollision(state: BusState, other: KnownNode, epoch: number): void {
   const { myself } = state;
   if (!myself.isMaster || epoch !== myself.epoch || myself.id > other.id) return;

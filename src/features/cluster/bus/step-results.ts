@@ -8,7 +8,10 @@ import { type KnownNode, sameAddress } from './known-node.ts';
 import { sendNews } from './outgoing-packets.ts';
 import { intersect, sameSlots } from './slot-ranges.ts';
 
-/** Emits the local outputs. The role of master comes before the slots, and goes after them. Held writes resume last, and get their redirect. */
+/**
+ * Emits the local outputs. The role of master comes before the slots, and goes after them. Held writes resume last, and
+ * get their redirect.
+ */
 export function showChanges(state: BusState): void {
   const { myself, outputs } = state;
   if (state.needsView) {

@@ -224,7 +224,10 @@ const HELP = helpCommand(
   [...REPORTS, ...OF_BUS, FLUSHSLOT, ...MIGRATION_COMMANDS, ...OF_RAFT].flatMap(helpLines),
 );
 
-/** Declares a command that prevents redirects. With cluster-ports every node serves every key, so it has nothing to change. */
+/**
+ * Declares a command that prevents redirects. With cluster-ports every node serves every key, so it has nothing to
+ * change.
+ */
 function redirectOption(
   name: string,
   flags: FlagName[],

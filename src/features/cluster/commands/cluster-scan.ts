@@ -3,10 +3,12 @@
  *
  *   cursor   fingerprint-{tag}-position      0 at the start and at the end
  *
- * The tag is in the slot that comes next, so clients and redirects take the cursor to that slot's node, as they do a key. The position is a cursor
- * of that slot's table. It means nothing where keys are hashed differently, which the fingerprint tells: there the slot begins again.
+ * The tag is in the slot that comes next, so clients and redirects take the cursor to that slot's node, as they do a
+ * key. The position is a cursor of that slot's table. It means nothing where keys are hashed differently, which the
+ * fingerprint tells: there the slot begins again.
  *
- * Only cluster mode has a table for each slot. Otherwise the tag stands for the slot's shard, and the iteration goes from shard to shard.
+ * Only cluster mode has a table for each slot. Otherwise the tag stands for the slot's shard, and the iteration goes
+ * from shard to shard.
  *
  * Invariant: slots are visited in ascending order, as Valkey's nodes do, so a cursor can pass between both.
  */
@@ -90,7 +92,10 @@ function clusterScan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   replyPage(ctx, place, found, reply);
 }
 
-/** Returns the wanted keys among about COUNT from `place` on, and moves `place` behind them. `only` is the one slot to visit, or ANY_SLOT. */
+/**
+ * Returns the wanted keys among about COUNT from `place` on, and moves `place` behind them. `only` is the one slot to
+ * visit, or ANY_SLOT.
+ */
 function scanFrom(ctx: CommandContext, args: Args, place: Place, only: number): Found {
   const found: Found = [];
   const local = ctx.placement?.localSlots() ?? null;

@@ -1,6 +1,7 @@
 /**
- * The commands that the masters of Redis and Valkey send to their replicas about whole slots: TRIMSLOTS, CLUSTER FLUSHSLOT and CLUSTER SYNCSLOTS.
- * They also stand in append-only files. Clients can send only FLUSHSLOT: a node deletes the keys of lost slots by itself.
+ * The commands that the masters of Redis and Valkey send to their replicas about whole slots: TRIMSLOTS, CLUSTER
+ * FLUSHSLOT and CLUSTER SYNCSLOTS. They also stand in append-only files. Clients can send only FLUSHSLOT: a node
+ * deletes the keys of lost slots by itself.
  */
 
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
@@ -59,13 +60,19 @@ function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   deleteSlots(ctx, new Uint8Array(SLOTS).fill(1, slot, slot + 1), GENERIC_EVENT.del, reply);
 }
 
-/** Accepts CLUSTER SYNCSLOTS, which reports on an atomic slot migration. Its keys and deletions come as other commands, so there is nothing to do. */
+/**
+ * Accepts CLUSTER SYNCSLOTS, which reports on an atomic slot migration. Its keys and deletions come as other commands,
+ * so there is nothing to do.
+ */
 function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
   if (session.server.replication.follows && session.user === session.server.users.server) reply.ok();
   else reply.error(ONLY_FROM_MASTERS);
 }
 
-/** Deletes the keys of the chosen slots in all databases. The journal gets a DEL for each, which every version of Redis can read. */
+/**
+ * Deletes the keys of the chosen slots in all databases. The journal gets a DEL for each, which every version of Redis
+ * can read.
+ */
 function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | null, reply: ReplyWriter): void {
   const found: { ks: Keyspace; db: number; entries: number[] }[] = [];
   for (const ks of ctx.spaces) {
@@ -86,7 +93,10 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | 
   reply.ok();
 }
 
-/** Returns the entries in the chosen slots. Only cluster mode has an index by slot, but a server without it can follow a node of a cluster, too. */
+/**
+ * Returns the entries in the chosen slots. Only cluster mode has an index by slot, but a server without it can follow a
+ * node of a cluster, too.
+ */
 function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): number[] {
   const entries: number[] = [];
   if (ks.count(db) === 0) return entries;

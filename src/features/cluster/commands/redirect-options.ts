@@ -1,4 +1,7 @@
-/** Runs ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they set. */
+/**
+ * Runs ASKING, READONLY and READWRITE in cluster mode. The slot gate (src/features/cluster/redirects) reads what they
+ * set.
+ */
 
 import type { Session } from '../../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';

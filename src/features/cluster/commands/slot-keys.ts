@@ -1,6 +1,6 @@
 /**
- * Runs CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last two read the keys of the
- * slot's shard.
+ * Runs CLUSTER KEYSLOT, COUNTKEYSINSLOT and GETKEYSINSLOT. Only cluster mode has an index by slot: without it the last
+ * two read the keys of the slot's shard.
  */
 
 import { forEachEntry, replyKey } from '../../../commands/generic/keys-scan.ts';
@@ -31,7 +31,10 @@ export function shardOfSlotArgument(
   return isSlot(slot) ? shardOfSlot[slot] : 0;
 }
 
-/** Returns the live entries of a slot by scanning its shard. Like a node of Redis, a node that never had the slot finds none. */
+/**
+ * Returns the live entries of a slot by scanning its shard. Like a node of Redis, a node that never had the slot finds
+ * none.
+ */
 function entriesIn(ctx: CommandContext, slot: number): number[] {
   const entries: number[] = [];
   const shard = ctx.shardOfSlot[slot];

@@ -1,6 +1,6 @@
 /**
- * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/load-samples.ts). Outside cluster mode, keys are
- * counted when the command runs.
+ * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/load-samples.ts). Outside
+ * cluster mode, keys are counted when the command runs.
  */
 
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
@@ -97,7 +97,10 @@ function readOrder(args: Args, metrics: readonly string[]): Query | string {
   return query;
 }
 
-/** Returns the slots to report. The port of a node shows the node's slots, the main port all. A replica in a cluster shows those of its master. */
+/**
+ * Returns the slots to report. The port of a node shows the node's slots, the main port all. A replica in a cluster
+ * shows those of its master.
+ */
 function slotsOfNode({ server, nodePort }: Session, { first, last }: Query): number[] {
   const ranges = nodePort < 0 ? [[first, last]] : (server.topology.read()?.nodes[nodePort]?.slots ?? []);
   const slots = [];

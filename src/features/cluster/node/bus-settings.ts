@@ -28,7 +28,9 @@ export function clusterConflict(settings: SettingsStore): string | null {
   return isPort(busPort(settings)) ? null : 'The port is too high for the default of cluster-port. Set cluster-port.';
 }
 
-/** Returns the warning for a bus that lets strangers in, or null. `addresses` are the IP addresses on which it listens. */
+/**
+ * Returns the warning for a bus that lets strangers in, or null. `addresses` are the IP addresses on which it listens.
+ */
 export function openBusWarning(settings: SettingsStore, addresses: readonly string[]): string | null {
   if (settings.flag('tls-cluster')) return null;
   const isLocal = addresses.every(isLoopback);
@@ -41,7 +43,10 @@ export function openBusWarning(settings: SettingsStore, addresses: readonly stri
   );
 }
 
-/** Returns the settings for the core. `openPort` is the port on which the bus listens. It stays when CONFIG SET changes `port`. */
+/**
+ * Returns the settings for the core. `openPort` is the port on which the bus listens. It stays when CONFIG SET changes
+ * `port`.
+ */
 export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
   return {
     nodeTimeoutMs: settings.number('cluster-node-timeout'),
@@ -82,7 +87,10 @@ export function checkedAddress(address: Address): Address | null {
   return { ...address, ip: new SocketAddress({ address: address.ip, family }).address };
 }
 
-/** Returns the availability zone that CLUSTER shows. A name that other nodes would not take from the bus counts as absent. */
+/**
+ * Returns the availability zone that CLUSTER shows. A name that other nodes would not take from the bus counts as
+ * absent.
+ */
 export function zoneOf(settings: SettingsStore): string {
   const zone = settings.text('availability-zone');
   return isPlainName(zone) ? zone : '';

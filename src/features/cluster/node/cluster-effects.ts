@@ -1,4 +1,7 @@
-/** Applies the decisions of the bus to this server: its role, the pause of a manual failover, and the keys of lost slots. */
+/**
+ * Applies the decisions of the bus to this server: its role, the pause of a manual failover, and the keys of lost
+ * slots.
+ */
 
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -43,7 +46,10 @@ export class ClusterEffects {
     await replicaWatch.countGoodReplicas(host.clock.monotonicMs());
   }
 
-  /** Deletes the keys of these slots, or all data. It runs beside later outputs: a new slot table must not wait for millions of keys. */
+  /**
+   * Deletes the keys of these slots, or all data. It runs beside later outputs: a new slot table must not wait for
+   * millions of keys.
+   */
   dropKeys(slots: SlotRange[] | 'all'): void {
     const { supervisor, features } = this.acceptor;
     const { table } = features.cluster!;

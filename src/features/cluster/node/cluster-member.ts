@@ -1,7 +1,8 @@
 /**
  * Cluster mode as the acceptor sees it: starts the cluster thread, passes commands to it, and runs its local outputs.
  *
- * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply follows its effects.
+ * Invariant: outputs run one after the other. So the role changes between the right two slot tables, and a reply
+ * follows its effects.
  */
 
 import { basename, dirname, resolve } from 'node:path';
@@ -83,7 +84,10 @@ export class ClusterMember {
     return startup.fatal(`The cluster config file ${path} cannot be used: ${errorText}`);
   }
 
-  /** Publishes the first view, before the data is loaded. A replica must know its role by then, to continue in its master's stream. */
+  /**
+   * Publishes the first view, before the data is loaded. A replica must know its role by then, to continue in its
+   * master's stream.
+   */
   async open(): Promise<void> {
     const { settings } = this.acceptor;
     this.publish({ ...(await this.opened.promise), isUp: false });
@@ -110,7 +114,10 @@ export class ClusterMember {
     this.started.resolve();
   }
 
-  /** Takes the lock of nodes.conf again if it was removed. If another node has it by now, this one ends, or it would overwrite that one's file. */
+  /**
+   * Takes the lock of nodes.conf again if it was removed. If another node has it by now, this one ends, or it would
+   * overwrite that one's file.
+   */
   keepClaim(): void {
     const { host, startup } = this.acceptor;
     const claims = claimsOf(host);

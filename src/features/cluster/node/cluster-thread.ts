@@ -1,4 +1,7 @@
-/** The cluster thread: gives the core of the bus (src/features/cluster/bus) its sockets, file and time. The acceptor runs the local outputs. */
+/**
+ * The cluster thread: gives the core of the bus (src/features/cluster/bus) its sockets, file and time. The acceptor
+ * runs the local outputs.
+ */
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
@@ -182,9 +185,9 @@ export class ClusterThread implements SocketOwner {
   }
 
   /**
-   * Holds the commands of the slots that this node starts or stops serving, and returns these slots. The acceptor may publish the view much later,
-   * and other nodes act on it at once. With the old view a lost slot would take writes that are then deleted, and a gained slot would send clients
-   * back to the node that has sent them here.
+   * Holds the commands of the slots that this node starts or stops serving, and returns these slots. The acceptor may
+   * publish the view much later, and other nodes act on it at once. With the old view a lost slot would take writes
+   * that are then deleted, and a gained slot would send clients back to the node that has sent them here.
    */
   private holdChangedSlots({ isUp, nodes }: BusView): SlotRange[] {
     const served = isUp ? nodes[0].slots : [];

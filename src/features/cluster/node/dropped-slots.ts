@@ -1,4 +1,7 @@
-/** Deletes, on worker 0, data that the node no longer has a right to. Journal, replicas and watching clients see it as commands. */
+/**
+ * Deletes, on worker 0, data that the node no longer has a right to. Journal, replicas and watching clients see it as
+ * commands.
+ */
 
 import { pause } from '../../../env/pauses.ts';
 import { Args } from '../../../resp/args.ts';

@@ -26,9 +26,15 @@ export class LocalWatch {
   private readonly acceptorStalls: StallWatch;
   private readonly warn: (text: string) => void;
   private isStuck = false;
-  /** The group of its master when it began to follow; that master may have joined another one since. It is null on a master. */
+  /**
+   * The group of its master when it began to follow; that master may have joined another one since. It is null on a
+   * master.
+   */
   private group: string | null = null;
-  /** Set while the replica has moved to a master of other slots and still has the data of `history`. It must not replace that master meanwhile. */
+  /**
+   * Set while the replica has moved to a master of other slots and still has the data of `history`. It must not replace
+   * that master meanwhile.
+   */
   private move: { address: string; history: string } | null = null;
 
   constructor(memory: ProcessMemory, settings: SettingsStore, warn: (text: string) => void) {

@@ -12,7 +12,10 @@ export function readNodesFile(path: string, isTlsCluster: boolean): ClusterConfi
   return existsSync(path) ? parseNodesConf(readFileSync(path, 'latin1'), isTlsCluster) : null;
 }
 
-/** Replaces the file: a crash leaves the old one or the new one. The thread pool does the work, so a slow disk delays no heartbeat. */
+/**
+ * Replaces the file: a crash leaves the old one or the new one. The thread pool does the work, so a slow disk delays no
+ * heartbeat.
+ */
 export async function writeNodesFile(path: string, config: ClusterConfig, isTlsCluster: boolean): Promise<void> {
   const text = formatNodesConf(config, isTlsCluster);
   for (; ; await pause(RETRY_MS)) {

@@ -1,4 +1,6 @@
-/** One connection of the bus: cuts its input into packets, and sends the packets of one turn of the event loop together. */
+/**
+ * One connection of the bus: cuts its input into packets, and sends the packets of one turn of the event loop together.
+ */
 import type { Socket } from 'node:net';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../bus/packet-codec.ts';
@@ -44,7 +46,10 @@ export class PacketSocket {
     this.socket.destroy();
   }
 
-  /** Collects input and passes on whole packets. Memory grows with the bytes that have come, not with the length that a packet claims. */
+  /**
+   * Collects input and passes on whole packets. Memory grows with the bytes that have come, not with the length that a
+   * packet claims.
+   */
   private receive(chunk: Buffer): void {
     const { input } = this;
     input.add(chunk);
@@ -58,7 +63,9 @@ export class PacketSocket {
     }
   }
 
-  /** Returns the length of the next packet, or of the part that decides about it. Returns -1 if the packet is refused. */
+  /**
+   * Returns the length of the next packet, or of the part that decides about it. Returns -1 if the packet is refused.
+   */
   private bytesToAwait(bytes: Buffer): number {
     if (bytes.length < PREFIX_BYTES) return PREFIX_BYTES;
     const length = packetLength(bytes);

@@ -1,4 +1,6 @@
-/** Ends the waiting of blocked clients, and subscriptions to shard channels, when this node no longer serves their slot. */
+/**
+ * Ends the waiting of blocked clients, and subscriptions to shard channels, when this node no longer serves their slot.
+ */
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';

@@ -1,4 +1,7 @@
-/** The keys of a request: those of a command, or of all commands of an EXEC, and the key in which CLIENT ONCE stores the reply. */
+/**
+ * The keys of a request: those of a command, or of all commands of an EXEC, and the key in which CLIENT ONCE stores the
+ * reply.
+ */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
@@ -60,8 +63,8 @@ export class RequestKeys {
   }
 
   /**
-   * Finds out which keys exist. Call it after `locate`, under the latch of `shard`. It changes nothing: an expired key counts as missing, and
-   * stays.
+   * Finds out which keys exist. Call it after `locate`, under the latch of `shard`. It changes nothing: an expired key
+   * counts as missing, and stays.
    */
   presence(session: Session, request: CommandInfo, args: Args, nowMs: number): Presence {
     const ks = this.executor.ctx.spaces[this.shard];

@@ -1,4 +1,7 @@
-/** The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that has partly run. */
+/**
+ * The slot gate for the commands of a script. They get no redirection, because a client must not repeat a script that
+ * has partly run.
+ */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';

@@ -1,7 +1,8 @@
 /**
- * The gate of cluster mode: does this node serve the slot of a request? The answer holds while the state word stays the same (rule "decide
- * under the latch"). In an open slot it also depends on which keys are here (rule "open slots are decided under the latch").
- * The verdict BUSY means that the request waits until its slot is released, or its keys have moved.
+ * The gate of cluster mode: does this node serve the slot of a request? The answer holds while the state word stays the
+ * same (rule "decide under the latch"). In an open slot it also depends on which keys are here
+ * (rule "open slots are decided under the latch"). The verdict BUSY means that the request waits until its slot is
+ * released, or its keys have moved.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
@@ -52,14 +53,19 @@ export class SlotGate {
     this.keys = new RequestKeys(executor);
   }
 
-  /** Makes the view at least as new as the state word `bits`. A running script keeps its view: other clients get BUSY meanwhile. */
+  /**
+   * Makes the view at least as new as the state word `bits`. A running script keeps its view: other clients get BUSY
+   * meanwhile.
+   */
   follow(bits: number): void {
     if ((bits & GENERATION_BITS) === this.generation || this.executor.ctx.inScript) return;
     this.generation = bits & GENERATION_BITS;
     this.view.sync();
   }
 
-  /** Does the short check for a command with one key, of a client without a mode. If it returns false, `admit` decides. */
+  /**
+   * Does the short check for a command with one key, of a client without a mode. If it returns false, `admit` decides.
+   */
   isFree(session: Session, command: CommandInfo, slot: number): boolean {
     const free = this.free[slot];
     return free === FREE_ALL || (free === FREE_READS && readsReplica(session) && !command.isWrite);
@@ -101,12 +107,17 @@ export class SlotGate {
     return this.refuse(SLOT_ERROR.notInSnapshot);
   }
 
-  /** Makes a script that declares no key wait while any slot is held: it may use any slot, and cannot wait once it runs. */
+  /**
+   * Makes a script that declares no key wait while any slot is held: it may use any slot, and cannot wait once it runs.
+   */
   private admitKeyless(session: Session, command: CommandInfo): Verdict {
     return this.view.held.size > 0 && runsScripts(session, command) ? BUSY : RUN;
   }
 
-  /** Decides about shard channels. The source serves the channels of an open slot, and replicas serve those of their master. */
+  /**
+   * Decides about shard channels. The source serves the channels of an open slot, and replicas serve those of their
+   * master.
+   */
   private admitChannels(session: Session, slot: number): Verdict {
     const { owners } = this.view;
     if (!owners.layout.isUp && !session.server.settings.flag('cluster-allow-pubsubshard-when-down'))
@@ -135,7 +146,10 @@ export class SlotGate {
     return readsHere || owners.isMine(slot) ? RUN : this.refuseMoved(session, slot);
   }
 
-  /** Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need no waiting. */
+  /**
+   * Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need
+   * no waiting.
+   */
   private peek(session: Session, command: CommandInfo, args: Args): Verdict {
     const { ctx, latching } = this.executor;
     const latch = latching.latches[this.keys.shard];
@@ -147,13 +161,17 @@ export class SlotGate {
     return verdict === REDIRECT ? REDIRECT : CONFIRM;
   }
 
-  /** Returns the final verdict by looking at the keys. Call it after the verdict CONFIRM, under the latch of the slot's shard. */
+  /**
+   * Returns the final verdict by looking at the keys. Call it after the verdict CONFIRM, under the latch of the slot's
+   * shard.
+   */
   admitKeys(session: Session, command: CommandInfo, args: Args, nowMs: number): Verdict {
     const { slot, shard } = this.keys;
     const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);
     if (!hasMissing || (target === undefined && !hasSeveral)) return RUN;
-    // A key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would then undo its write.
+    // A key may expire or be evicted while its copy travels. After ASK the client could overtake the copy, which would
+    // then undo its write.
     if (hasLocked) return BUSY;
     this.error = target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
     // ASK shows that the key has left. If a crash brought it back, it would hide the client's write on the target.

@@ -1,11 +1,13 @@
 /**
- * The slot table says which node serves each slot, and in which slots writes wait. Workers decide by a copy (slot-view.ts).
+ * The slot table says which node serves each slot, and in which slots writes wait. Workers decide by a copy
+ * (slot-view.ts).
  *
  *   layout   a SlotLayout as JSON
  *   holds    Int32: number of changes | number of holds in all slots | for each slot: holds of writes, and in the upper half holds of all commands
  *
- * A change takes no latch. It raises the generation of the state word, so each command that has no latches yet passes the gate again.
- * A thread that takes a shard's latch after the change has seen the last command that ran there by the old table.
+ * A change takes no latch. It raises the generation of the state word, so each command that has no latches yet passes
+ * the gate again. A thread that takes a shard's latch after the change has seen the last command that ran there by the
+ * old table.
  */
 
 import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
@@ -98,7 +100,10 @@ export class SlotTable {
     this.announce();
   }
 
-  /** Makes writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go on. */
+  /**
+   * Makes writes of clients to these slots wait until `releaseWrites`. Holds add up. Expiry, eviction and FLUSHALL go
+   * on.
+   */
   holdWrites(slots: Ranges): void {
     this.addHolds(slots, 1);
   }

@@ -1,4 +1,6 @@
-/** One worker's copy of the slot table. It changes only in `sync`, so a script sees one table from its start to its end. */
+/**
+ * One worker's copy of the slot table. It changes only in `sync`, so a script sees one table from its start to its end.
+ */
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotLayout, SlotNode, SlotTable } from './slot-table.ts';
 
@@ -10,7 +12,9 @@ const NO_OWNER = -1;
 const NO_MASTER = -2;
 const MYSELF = 0;
 
-/** Sets `value` for each slot of the ranges. For scattered slots, a call of `fill` for each range would be much slower. */
+/**
+ * Sets `value` for each slot of the ranges. For scattered slots, a call of `fill` for each range would be much slower.
+ */
 function mark(table: Int16Array | Uint8Array, ranges: SlotNode['slots'], value: number): void {
   for (const range of ranges) for (let slot = range[0]; slot <= range[1]; slot++) table[slot] = value;
 }

@@ -1,4 +1,6 @@
-/** The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError. */
+/**
+ * The source's connection to the target. It sends the steps of CLUSTER IMPORTSLOTS; each failure is a MigrationError.
+ */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { RespLink, RespLinkError, type Words } from '../../../server/net/outgoing/resp-link.ts';
@@ -6,7 +8,10 @@ import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 
-/** This is below the minimum of proto-max-bulk-len and client-query-buffer-limit, also if two pieces wait in the target's buffer. */
+/**
+ * This is below the minimum of proto-max-bulk-len and client-query-buffer-limit, also if two pieces wait in the
+ * target's buffer.
+ */
 const DATA_BYTES = 256 * 1024;
 const DATA_AT_ONCE = 3;
 export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;

@@ -1,8 +1,10 @@
 /**
- * A slot whose keys are only a copy has a marker key (own-keys.ts). It is written first and deleted last. It reaches journal, snapshots and
- * replicas as any key does, so after a restart or a promotion the node knows which keys to remove.
+ * A slot whose keys are only a copy has a marker key (own-keys.ts). It is written first and deleted last. It reaches
+ * journal, snapshots and replicas as any key does, so after a restart or a promotion the node knows which keys to
+ * remove.
  *
- * The value of a marker is empty, except on a source that may have sent TAKE: the marker of its first slot has a SwitchNote.
+ * The value of a marker is empty, except on a source that may have sent TAKE: the marker of its first slot has a
+ * SwitchNote.
  */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';

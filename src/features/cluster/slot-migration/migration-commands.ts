@@ -1,4 +1,7 @@
-/** The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest (src/features/cluster/slot-migration). */
+/**
+ * The subcommands of CLUSTER for atomic slot migration. They check the syntax; the acceptor does the rest
+ * (src/features/cluster/slot-migration).
+ */
 
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';

@@ -1,4 +1,7 @@
-/** What an export and an import have in common: the plan, the state that CLUSTER GETSLOTMIGRATIONS shows, and the way they stop. */
+/**
+ * What an export and an import have in common: the plan, the state that CLUSTER GETSLOTMIGRATIONS shows, and the way
+ * they stop.
+ */
 
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -98,8 +101,8 @@ export abstract class MigrationJob {
   }
 
   /**
-   * Throws if a failover or a shutdown of this node has begun. A switch may give this node a new epoch, which would beat a replica that is being
-   * elected, and undo its writes.
+   * Throws if a failover or a shutdown of this node has begun. A switch may give this node a new epoch, which would
+   * beat a replica that is being elected, and undo its writes.
    */
   protected throwIfLeaving(): void {
     const { stream, access } = this.acceptor;

@@ -1,6 +1,7 @@
 /**
- * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at any time, even after
- * a restart. So no timeout ends the wait: the source must learn of the claim, or make it impossible.
+ * The source's part of the switch (rule "one node serves a moving slot"). After TAKE the target may claim the slots at
+ * any time, even after a restart. So no timeout ends the wait: the source must learn of the claim, or make it
+ * impossible.
  */
 
 import { pause } from '../../../env/pauses.ts';
@@ -102,7 +103,10 @@ export class OwnerSwitch {
       throw new MigrationError('Slots are no longer owned by myself');
   }
 
-  /** Takes an epoch above all that the failed target was allowed to take. It may have a claim on its disk, and this makes that claim lose. */
+  /**
+   * Takes an epoch above all that the failed target was allowed to take. It may have a claim on its disk, and this
+   * makes that claim lose.
+   */
   private async outbid(epoch: number): Promise<void> {
     const slots = intersect(this.slots, this.view.nodes[0].slots);
     const reply = await this.acceptor.features.cluster!.command({

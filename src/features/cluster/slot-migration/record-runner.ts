@@ -1,6 +1,6 @@
 /**
- * Runs records on a worker, in short turns. As for the commands of a master, there is no gate and no key expires. Unlike those, they go to
- * this node's own replication stream.
+ * Runs records on a worker, in short turns. As for the commands of a master, there is no gate and no key expires.
+ * Unlike those, they go to this node's own replication stream.
  */
 import type { Command } from '../../../engine/api/command.ts';
 import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
@@ -32,7 +32,10 @@ export class RecordRunner {
     this.waitBits = waitBits | STATE.loading | STATE.shuttingDown;
   }
 
-  /** Runs the records, which must be data commands with the right number of arguments. Throws MigrationError if one fails. */
+  /**
+   * Runs the records, which must be data commands with the right number of arguments. Throws MigrationError if one
+   * fails.
+   */
   async run(records: Iterable<Args>): Promise<void> {
     const { commands, host } = this.worker;
     this.beginTurn();

@@ -1,4 +1,7 @@
-/** A source has restarted, or its replica has taken over, while the target may still claim the slots. Their commands wait until that is decided. */
+/**
+ * A source has restarted, or its replica has taken over, while the target may still claim the slots. Their commands
+ * wait until that is decided.
+ */
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { endMarks, type SwitchNote } from './import-marks.ts';
 import { MigrationJob } from './migration-job.ts';

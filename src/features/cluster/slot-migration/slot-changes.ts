@@ -1,6 +1,7 @@
 /**
- * The changes of some slots since a snapshot. They are copied out of the replication stream as they come, so the stream does not keep the
- * changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the target's keys before the switch.
+ * The changes of some slots since a snapshot. They are copied out of the replication stream as they come, so the stream
+ * does not keep the changes of all other slots for a slow target. MULTI and EXEC are left out: no client sees the
+ * target's keys before the switch.
  */
 
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';

@@ -1,4 +1,6 @@
-/** The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over. */
+/**
+ * The source of a migration: sends a snapshot, then the changes, holds the commands of the slots, and hands them over.
+ */
 
 import { nextIteration, pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -18,7 +20,10 @@ import { SlotSnapshot } from './slot-snapshot.ts';
 /** The target may know of this many newer epochs than the source. */
 const EPOCH_MARGIN = 100;
 const KEEP_ALIVE_MS = 250;
-/** Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets its turn, too. */
+/**
+ * Commands are held once a round of changes takes less than this, times the number of rounds. So a distant target gets
+ * its turn, too.
+ */
 const ROUND_MS = 10;
 
 /** Needs a target that is in the present view. `cancel` stops it only before the state failover-granted. */
@@ -154,7 +159,10 @@ export class SlotExport extends MigrationJob {
 
   // ---- switch
 
-  /** Writes a note and hands the slots over. The note outlives this process, so its successor knows that the target may claim (resumed-switch.ts). */
+  /**
+   * Writes a note and hands the slots over. The note outlives this process, so its successor knows that the target may
+   * claim (resumed-switch.ts).
+   */
   private async switchWithNote(): Promise<void> {
     const { acceptor, plan } = this;
     const note = { plan, maxEpoch: this.view.currentEpoch + EPOCH_MARGIN };
@@ -190,7 +198,10 @@ export class SlotExport extends MigrationJob {
     await ownerSwitch.confirm();
   }
 
-  /** Waits for the commands that had their latches before the hold, and for the blocked clients that they wake (rule "serve before release"). */
+  /**
+   * Waits for the commands that had their latches before the hold, and for the blocked clients that they wake
+   * (rule "serve before release").
+   */
   private async awaitLastCommand(): Promise<void> {
     const { access } = this.acceptor;
     let isSettled = false;

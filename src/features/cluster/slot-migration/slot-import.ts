@@ -1,4 +1,7 @@
-/** The target of a migration: takes the steps of CLUSTER IMPORTSLOTS one after the other, and removes the keys if it does not get the slots. */
+/**
+ * The target of a migration: takes the steps of CLUSTER IMPORTSLOTS one after the other, and removes the keys if it
+ * does not get the slots.
+ */
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { FLAG } from '../bus/packet.ts';
@@ -17,7 +20,10 @@ export class SlotImport extends MigrationJob {
   /** Resolves when the steps so far are over. */
   private steps: Promise<unknown> = Promise.resolve();
   private openSteps = 0;
-  /** The time since the last step. It is counted, not measured: while this process stands still, the source is not silent. */
+  /**
+   * The time since the last step. It is counted, not measured: while this process stands still, the source is not
+   * silent.
+   */
   private silentMs = 0;
   /** The time at which the claim was announced, on the monotonic clock. */
   private claimedMs = 0;
@@ -67,8 +73,8 @@ export class SlotImport extends MigrationJob {
     if (this.state !== 'failover-granted' || this.openSteps > 0) return false;
     if (!ownsAny(this.view.nodes[0], this.slots)) return true;
     const timeoutMs = settings.number('cluster-node-timeout');
-    // A silent source may have died. It serves nothing before it has asked (resumed-switch.ts). But this node may also be cut off, and
-    // not know it yet. Then nobody has heard the claim, and the source will outbid it.
+    // A silent source may have died. It serves nothing before it has asked (resumed-switch.ts). But this node may also
+    // be cut off, and not know it yet. Then nobody has heard the claim, and the source will outbid it.
     const { clock } = this.acceptor.host;
     const claimedUnixMs = this.claimedMs + clock.wallMs() - clock.monotonicMs();
     return this.silentMs > timeoutMs && this.hasMajoritySince(claimedUnixMs + timeoutMs / 2);
@@ -130,14 +136,20 @@ export class SlotImport extends MigrationJob {
     return askWorker(this.acceptor, { type: 'apply', slots: this.slots, frames: this.frames.add(piece) });
   }
 
-  /** Makes the keys survive a crash and a failover of this node, with any appendfsync, because the source will delete its own. */
+  /**
+   * Makes the keys survive a crash and a failover of this node, with any appendfsync, because the source will delete
+   * its own.
+   */
   private async sync(): Promise<void> {
     if (this.frames.isInRecord) throw new MigrationError('The last record is incomplete');
     this.enter('waiting-for-paused');
     await Promise.all([askWorker(this.acceptor, { type: 'sync', slots: this.slots }), this.awaitReplicas()]);
   }
 
-  /** Claims the slots. Their commands wait until the source has accepted the claim: it may have got a higher epoch meanwhile. */
+  /**
+   * Claims the slots. Their commands wait until the source has accepted the claim: it may have got a higher epoch
+   * meanwhile.
+   */
   private async claim(epoch: number, maxEpoch: number): Promise<void> {
     const { cluster } = this.acceptor.features;
     const { slots, plan } = this;

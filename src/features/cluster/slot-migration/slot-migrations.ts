@@ -61,7 +61,10 @@ export class SlotMigrations {
     this.wasReplica = !this.isMaster;
   }
 
-  /** Begins to finish what interrupted migrations have left, at the start and after a promotion. Returns the slots whose keys will be deleted. */
+  /**
+   * Begins to finish what interrupted migrations have left, at the start and after a promotion. Returns the slots whose
+   * keys will be deleted.
+   */
   async sweep(): Promise<SlotRange[]> {
     if (!this.isMaster) return [];
     const { acceptor } = this;
@@ -85,7 +88,10 @@ export class SlotMigrations {
     return intersect((await marks).slots, this.foreignSlots());
   }
 
-  /** Returns the slots of other nodes. Slots without an owner do not count: a backup on a new node may have the only copy of their keys. */
+  /**
+   * Returns the slots of other nodes. Slots without an owner do not count: a backup on a new node may have the only
+   * copy of their keys.
+   */
   private foreignSlots(): SlotRange[] {
     return normalize(this.view.nodes.slice(1).flatMap(({ slots }) => slots));
   }
@@ -234,7 +240,10 @@ export class SlotMigrations {
     if (step.type === 'end') await this.awaitEnds([job]);
   }
 
-  /** Answers OUTCOME with KEPT or TAKEN. It needs no job, because this node may have restarted. Its replica may have the slots by now. */
+  /**
+   * Answers OUTCOME with KEPT or TAKEN. It needs no job, because this node may have restarted. Its replica may have the
+   * slots by now.
+   */
   private async outcome(plan: MigrationPlan): Promise<string> {
     this.checkIdentity(plan);
     await this.importNamed(plan.name)?.settle();

@@ -1,4 +1,7 @@
-/** A snapshot of some slots as RESTORE commands. The background thread walks their tables in the index by slot, and writes into a pipe. */
+/**
+ * A snapshot of some slots as RESTORE commands. The background thread walks their tables in the index by slot, and
+ * writes into a pipe.
+ */
 import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -52,7 +55,9 @@ export class SlotSnapshot {
     });
   }
 
-  /** Reads the next bytes into `to` and returns them; there may be none yet. Returns null when the snapshot is complete. */
+  /**
+   * Reads the next bytes into `to` and returns them; there may be none yet. Returns null when the snapshot is complete.
+   */
   read(to: Buffer): Buffer | null {
     const bytes = this.pipe.read(READER, to);
     if (bytes === PIPE.gone) throw new MigrationError('The target is so slow that writes would wait (snapshot-memory)');

@@ -1,4 +1,7 @@
-/** A column of the charts, and how it follows from two moments. The server computes those of the last hour, and the page the newer ones. */
+/**
+ * A column of the charts, and how it follows from two moments. The server computes those of the last hour, and the page
+ * the newer ones.
+ */
 
 /** The server's counts since its start, without what the dashboard itself has caused, and its present sizes. */
 export interface Totals {
@@ -16,7 +19,9 @@ export interface Totals {
   readonly memory: number;
   readonly resident: number;
   readonly clients: number;
-  /** Calls of all commands by the time that they took: the longest time of each step, and how many calls fell into it. */
+  /**
+   * Calls of all commands by the time that they took: the longest time of each step, and how many calls fell into it.
+   */
   readonly latency: readonly (readonly [micros: number, calls: number])[];
 }
 
@@ -44,7 +49,10 @@ export function secondsBetween(before: Totals, now: Totals): number {
   return Math.max(0.001, (now.timeMs - before.timeMs) / 1000);
 }
 
-/** Returns the growth of a count, or 0 if it has fallen. CONFIG RESETSTAT does that, and so does a request of the dashboard that ends between two readings. */
+/**
+ * Returns the growth of a count, or 0 if it has fallen. CONFIG RESETSTAT does that, and so does a request of the
+ * dashboard that ends between two readings.
+ */
 export function grownBy(before: number, now: number): number {
   return Math.max(0, now - before);
 }
@@ -74,7 +82,10 @@ export function sampleBetween(before: Totals, now: Totals): Sample {
   };
 }
 
-/** Returns, for each share, the time in µs that this share of the calls did not exceed. All are null if there was no call. */
+/**
+ * Returns, for each share, the time in µs that this share of the calls did not exceed. All are null if there was no
+ * call.
+ */
 export function percentilesBetween(before: Totals, now: Totals, shares: readonly number[]): (number | null)[] {
   const earlier = new Map(before.latency);
   const steps = now.latency

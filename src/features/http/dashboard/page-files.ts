@@ -1,4 +1,7 @@
-/** The files of the page, ready to be sent: compressed, and with a tag by which a browser asks whether its copy is still the right one. */
+/**
+ * The files of the page, ready to be sent: compressed, and with a tag by which a browser asks whether its copy is still
+ * the right one.
+ */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';

@@ -1,4 +1,7 @@
-/** Where the files of the page come from. In the package's library this module is replaced by their text (build-library.ts). */
+/**
+ * Where the files of the page come from. In the package's library this module is replaced by their text
+ * (build-library.ts).
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { PageFile } from './page-build.ts';

@@ -1,6 +1,6 @@
 /**
- * Fields of INFO as metrics with the names and types of redis_exporter, so that dashboards made for it work unchanged. It reads them from
- * INFO, too. Fields that it does not know are `skein_…`. To add a field of INFO, add it here.
+ * Fields of INFO as metrics with the names and types of redis_exporter, so that dashboards made for it work unchanged.
+ * It reads them from INFO, too. Fields that it does not know are `skein_…`. To add a field of INFO, add it here.
  */
 import type { MetricText } from './metric-text.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';

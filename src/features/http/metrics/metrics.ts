@@ -1,8 +1,8 @@
 /**
  * Serves `/metrics` for Prometheus: `redis_…` as redis_exporter has them, `skein_…` for what only Skein has.
  *
- * prom-client does not fit: it keeps counters of its own, while these exist already in shared memory, and has no way to show a histogram that
- * somebody else has counted.
+ * prom-client does not fit: it keeps counters of its own, while these exist already in shared memory, and has no way to
+ * show a histogram that somebody else has counted.
  */
 
 import { SKEIN_VERSION } from '../../../config/version.ts';

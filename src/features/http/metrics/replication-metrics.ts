@@ -14,7 +14,8 @@ export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<s
     if (!/^slave\d+$/.test(name)) continue;
     const replica = Object.fromEntries(line.split(',').map((pair) => pair.split('=')));
     const key = `${replica.ip} ${replica.port} ${replica.state}`;
-    // The followers of a Raft group have no offset. Replicas may announce the same address, and then the slowest counts.
+    // The followers of a Raft group have no offset. Replicas may announce the same address, and then the slowest
+    // counts.
     if (replica.offset !== undefined && !(Number(replicas.get(key)?.['offset']) < Number(replica.offset)))
       replicas.set(key, replica);
   }

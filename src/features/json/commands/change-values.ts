@@ -1,4 +1,7 @@
-/** The commands that change the values at a path. A legacy path changes all matches too, but the reply is that of the last one. */
+/**
+ * The commands that change the values at a path. A legacy path changes all matches too, but the reply is that of the
+ * last one.
+ */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

@@ -1,4 +1,7 @@
-/** What all JSON commands do: read paths and values from their arguments, open a document, carry out a plan, and reply for each match. */
+/**
+ * What all JSON commands do: read paths and values from their arguments, open a document, carry out a plan, and reply
+ * for each match.
+ */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -103,8 +106,8 @@ export class DocumentChange {
   }
 
   /**
-   * Calls `change` for each match that is suitable, and returns its results, with null for the other matches. A legacy path must have a suitable
-   * match; `alternative` ends the error otherwise.
+   * Calls `change` for each match that is suitable, and returns its results, with null for the other matches. A legacy
+   * path must have a suitable match; `alternative` ends the error otherwise.
    */
   each<Result>(
     path: Path,
@@ -119,7 +122,9 @@ export class DocumentChange {
     return results;
   }
 
-  /** Reserves memory and makes the planned changes, if there are any. All values of the document are invalid afterwards. */
+  /**
+   * Reserves memory and makes the planned changes, if there are any. All values of the document are invalid afterwards.
+   */
   commit(event: KeyEvent): void {
     const { ctx, plan } = this;
     if (plan.isEmpty) return;

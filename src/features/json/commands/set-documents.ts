@@ -36,7 +36,10 @@ export const NOT_AT_ROOT = 'ERR new objects must be created at the root';
 
 type Condition = 'nx' | 'xx' | null;
 
-/** The long value of a JSON.SET. It is checked in steps before the command runs, and a whole document is also built then. */
+/**
+ * The long value of a JSON.SET. It is checked in steps before the command runs, and a whole document is also built
+ * then.
+ */
 export class LongValue implements ValueSource {
   readonly type = TYPE_JSON;
   private readonly isDocument: boolean;

@@ -1,6 +1,6 @@
 /**
- * JSON.MSET makes all its changes or none. The changes of one key depend on each other, so several are made in a copy of its document, which then
- * takes the place of the original.
+ * JSON.MSET makes all its changes or none. The changes of one key depend on each other, so several are made in a copy
+ * of its document, which then takes the place of the original.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { isRangeError } from '../../../env/thrown.ts';
@@ -107,7 +107,8 @@ function prepare(ctx: CommandContext, change: KeyChange): void {
     const root = change.root === 0 ? ks.structure(change.entry) : change.root;
     const plan = new ChangePlan(ks, root);
     withinStack(() => planSet(plan, open(root), path, text, null));
-    // JSON.SET answers this with null, but here the reply is one for all keys. A record must not fail for what its writer has accepted.
+    // JSON.SET answers this with null, but here the reply is one for all keys. A record must not fail for what its
+    // writer has accepted.
     if (plan.isEmpty && !ctx.isRecord) throw missingPath(path);
     if (change.root === 0) change.plan = plan;
     else {
@@ -119,7 +120,10 @@ function prepare(ctx: CommandContext, change: KeyChange): void {
   }
 }
 
-/** Planning changes nothing, but the documents of earlier keys are allocated already. So any other error than a CommandError would end the process. */
+/**
+ * Planning changes nothing, but the documents of earlier keys are allocated already. So any other error than a
+ * CommandError would end the process.
+ */
 function withinStack(plan: () => void): void {
   try {
     plan();

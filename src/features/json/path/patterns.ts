@@ -1,4 +1,7 @@
-/** The regular expressions of `=~`. They run in RE2's linear time; a RegExp of JavaScript could take years for a client's pattern. */
+/**
+ * The regular expressions of `=~`. They run in RE2's linear time; a RegExp of JavaScript could take years for a
+ * client's pattern.
+ */
 import type { RE2JS } from 're2js';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../json-error.ts';

@@ -10,10 +10,16 @@ import { matchesPattern } from './patterns.ts';
 const MAX_MATCHES = 2 ** 20;
 /** A command keeps this much for each match: a result, and entries in lists and sets. */
 const HEAP_BYTES_PER_MATCH = 128;
-/** A filter can begin at `$` again, so the depth of the document does not bound the stack. What a master has run must fit the stack of each replay. */
+/**
+ * A filter can begin at `$` again, so the depth of the document does not bound the stack. What a master has run must
+ * fit the stack of each replay.
+ */
 const MAX_NESTING = 160;
 
-/** Visits the matches in their order, and returns true if the visitor has ended that. It draws from the budget of `root`. */
+/**
+ * Visits the matches in their order, and returns true if the visitor has ended that. It draws from the budget of
+ * `root`.
+ */
 export function visitMatches(root: JsonValue, segments: readonly Segment[], visit: Visitor): boolean {
   return new Selection(root).follow(root, segments, 0, visit);
 }

@@ -1,6 +1,6 @@
 /**
- * The blocks of a document. A short one is a single text block. In a longer one, each long array, object or string is a node, and the text has a
- * reference in its place.
+ * The blocks of a document. A short one is a single text block. In a longer one, each long array, object or string is a
+ * node, and the text has a reference in its place.
  *
  *   text block   | bytes | references | text of the document (only in the root) | text … |     words 0 to 2, then bytes
  *   reference    | 0x01 | the handle of a node, in 5 bytes that have their top bit set |
@@ -8,7 +8,8 @@
  *   directory    per piece: | text block | elements up to its end | id |
  *   piece        a text block. Array: `1,2,`  Object: `"a":1,"b":2,`  String: a part of its inside, whose elements are the decoded bytes
  *
- * Invariant 1: compact text has no byte 0x01, and a reference has no byte of JSON's syntax. So a reference is skipped like a number.
+ * Invariant 1: compact text has no byte 0x01, and a reference has no byte of JSON's syntax. So a reference is skipped
+ *              like a number.
  * Invariant 2: a node has at least one piece. A piece is empty only if it is the only one.
  * Invariant 3: a change never moves a node, so each text block can be rewritten without regard to the others.
  */
@@ -88,7 +89,10 @@ export class Blocks {
     return { buf: this.arena.buf[block >>> SEGMENT_SHIFT], start, end: start + this.word(block, TEXT.bytes) };
   }
 
-  /** Stores a text that lies outside the arena in `block` if that has the right size, otherwise in a new one. Block 0 means none. Returns the block. */
+  /**
+   * Stores a text that lies outside the arena in `block` if that has the right size, otherwise in a new one. Block 0
+   * means none. Returns the block.
+   */
   storeText(block: number, { buf, start, end }: Text, references: number): number {
     const { arena } = this;
     const bytes = end - start;

@@ -1,6 +1,7 @@
 /**
- * The changes of one command in one document. They are first collected, which changes nothing and may throw; then the caller reserves what `addNeed` says;
- * then `apply` rewrites each affected text block once (rule "nothing fails under a latch").
+ * The changes of one command in one document. They are first collected, which changes nothing and may throw; then the
+ * caller reserves what `addNeed` says; then `apply` rewrites each affected text block once
+ * (rule "nothing fails under a latch").
  *
  * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
  */
@@ -214,7 +215,10 @@ export class ChangePlan {
     return this.root;
   }
 
-  /** Frees what `apply` has left over. It reserves for itself, so it comes after everything for which the command has reserved. */
+  /**
+   * Frees what `apply` has left over. It reserves for itself, so it comes after everything for which the command has
+   * reserved.
+   */
   cleanUp(): void {
     for (const node of this.nodes.keys()) {
       if (node !== 0) this.docs.shrinkDirectory(node);
@@ -279,7 +283,10 @@ export class ChangePlan {
     return new Packer(docs, rewritten, references > 0).split(node, targetBytes);
   }
 
-  /** Returns the number of a node's elements in a text. With `sign` 1 it adds their names to the table, and with -1 it removes them. */
+  /**
+   * Returns the number of a node's elements in a text. With `sign` 1 it adds their names to the table, and with -1 it
+   * removes them.
+   */
   private register(node: number, id: number, { buf, start, end }: Text, sign: number): number {
     const { docs } = this;
     const opener = docs.word(node, NODE.opener);
@@ -295,7 +302,10 @@ export class ChangePlan {
     return count;
   }
 
-  /** Writes the new text of a block into `rewritten`, and returns its number of references. `onElements` gets what the node gains and loses. */
+  /**
+   * Writes the new text of a block into `rewritten`, and returns its number of references. `onElements` gets what the
+   * node gains and loses.
+   */
   private splice(block: BlockEdits, onElements: (text: Text, sign: number) => void): number {
     const { place } = block;
     const { buf } = place;

@@ -1,4 +1,7 @@
-/** Compares two values, and pairs the members of two objects. Both take linear time, although one look-up by name or index reads a whole piece. */
+/**
+ * Compares two values, and pairs the members of two objects. Both take linear time, although one look-up by name or
+ * index reads a whole piece.
+ */
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import type { Text } from '../text/compact-text.ts';
 import { comparableNumber } from '../text/exact-numbers.ts';
@@ -18,7 +21,10 @@ function isSameText(a: Text, b: Text): boolean {
 /** Ends the loop by returning true. */
 type PairVisitor = (own: JsonValue, stored: JsonValue | null) => unknown;
 
-/** Visits each member of `object` in order, with the member of `stored` that has its name. Returns true if the visitor has ended the loop. */
+/**
+ * Visits each member of `object` in order, with the member of `stored` that has its name. Returns true if the visitor
+ * has ended the loop.
+ */
 export function pairMembers(object: JsonValue, stored: JsonValue, visit: PairVisitor): boolean {
   const count = object.length();
   if (count <= FEW_MEMBERS || count * MEMBERS_PER_LOOK_UP < stored.length())
@@ -40,7 +46,10 @@ export function pairMembers(object: JsonValue, stored: JsonValue, visit: PairVis
   return isEnded;
 }
 
-/** Works like `pairMembers` for two arrays of the same length. The batches grow, because most arrays that differ do so early. */
+/**
+ * Works like `pairMembers` for two arrays of the same length. The batches grow, because most arrays that differ do so
+ * early.
+ */
 function pairElements(array: JsonValue, stored: JsonValue, visit: PairVisitor): boolean {
   const batch: JsonValue[] = [];
   let [first, index] = [0, 0];
@@ -55,8 +64,8 @@ function pairElements(array: JsonValue, stored: JsonValue, visit: PairVisitor): 
 }
 
 /**
- * Returns true if two values are equal. The order of members does not matter, and 1 equals 1.0 unless `isExact`. Only `b` may be a long text
- * outside the arena.
+ * Returns true if two values are equal. The order of members does not matter, and 1 equals 1.0 unless `isExact`. Only
+ * `b` may be a long text outside the arena.
  */
 export function areEqual(a: JsonValue, b: JsonValue, isExact = false): boolean {
   if (a.isNumber && b.isNumber) {

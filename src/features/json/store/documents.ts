@@ -1,4 +1,7 @@
-/** The documents of one shard: the directories of their nodes, their size, and how they are freed and defragmented (layout: blocks.ts). */
+/**
+ * The documents of one shard: the directories of their nodes, their size, and how they are freed and defragmented
+ * (layout: blocks.ts).
+ */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
@@ -10,7 +13,9 @@ import { NameTables } from './name-table.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_JSON = 7;
-/** The value of a key is a document. A node is a value only while it is freed in steps, after a change has removed it. */
+/**
+ * The value of a key is a document. A node is a value only while it is freed in steps, after a change has removed it.
+ */
 export const ENCODING = { document: 0, node: 1 } as const;
 const PIECE_BYTES = 8180;
 /** Freeing a piece with references costs about as much as freeing this many blocks. */
@@ -32,7 +37,10 @@ export function documentsOf(ks: Keyspace): Documents {
 export class Documents extends Blocks implements ValueKind {
   readonly hasher: HalfSipHash;
   readonly names = new NameTables(this);
-  /** The length of text beyond which a value becomes a node, and a piece is split. With its header a piece fills 8 KiB. Tests lower it. */
+  /**
+   * The length of text beyond which a value becomes a node, and a piece is split. With its header a piece fills 8 KiB.
+   * Tests lower it.
+   */
   pieceBytes = PIECE_BYTES;
 
   constructor(arena: Arena, hasher: HalfSipHash) {
@@ -91,7 +99,10 @@ export class Documents extends Blocks implements ValueKind {
     return low;
   }
 
-  /** Returns the piece with this id. Ids are given in order, so the search begins where the piece is if none was split or removed. */
+  /**
+   * Returns the piece with this id. Ids are given in order, so the search begins where the piece is if none was split
+   * or removed.
+   */
   pieceWithId(node: number, id: number): number {
     const directory = this.word(node, NODE.directory);
     const pieces = this.pieces(node);
@@ -124,7 +135,10 @@ export class Documents extends Blocks implements ValueKind {
     if (count !== pieces) this.setWord(node, NODE.pieces, count);
   }
 
-  /** Returns an upper bound of what the directory allocates while it grows by `pieces` entries, apart from a share of these entries. */
+  /**
+   * Returns an upper bound of what the directory allocates while it grows by `pieces` entries, apart from a share of
+   * these entries.
+   */
   directoryGrowthBytes(node: number, pieces: number): number {
     const bytes = (this.pieces(node) + pieces) * ENTRY_WORDS * 4;
     return bytes > this.arena.blockBytes(this.word(node, NODE.directory)) ? 2 * bytes : 0;
@@ -135,7 +149,10 @@ export class Documents extends Blocks implements ValueKind {
     return pieces * ENTRY_WORDS * 4 <= this.arena.blockBytes(directory) ? directory : this.moveDirectory(node, pieces);
   }
 
-  /** Makes a directory smaller that is almost empty, if there is memory for it. It ends the promise of an earlier reservation. */
+  /**
+   * Makes a directory smaller that is almost empty, if there is memory for it. It ends the promise of an earlier
+   * reservation.
+   */
   shrinkDirectory(node: number): void {
     const bytes = this.pieces(node) * ENTRY_WORDS * 4;
     const isSparse = 4 * bytes < this.arena.blockBytes(this.word(node, NODE.directory));
@@ -204,7 +221,10 @@ export class Documents extends Blocks implements ValueKind {
     return (encoding === ENCODING.node ? this.releaseNode(root, budget) : this.releaseText(root, budget)) < 0;
   }
 
-  /** Frees a text block and its nodes, from the end. Returns what is left of the budget, or -1 if the block is still there. */
+  /**
+   * Frees a text block and its nodes, from the end. Returns what is left of the budget, or -1 if the block is still
+   * there.
+   */
   private releaseText(block: number, budget: number): number {
     if (this.word(block, TEXT.references) !== 0) {
       const nodes = this.nodesIn(block);

@@ -1,6 +1,6 @@
 /**
- * One value in a stored document or in plain compact text, and the ways to its elements. Paths are evaluated on these objects. They point into the
- * arena, so they are valid only under the shard's latch, and until the document changes.
+ * One value in a stored document or in plain compact text, and the ways to its elements. Paths are evaluated on these
+ * objects. They point into the arena, so they are valid only under the shard's latch, and until the document changes.
  */
 
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
@@ -162,7 +162,10 @@ export class JsonValue implements Text {
     return { buf, start, end, docs, budget, block, node: this.node, piece };
   }
 
-  /** Visits the members of an object, or the elements of an array from index `first` on. Returns true if the visitor has ended the loop. */
+  /**
+   * Visits the members of an object, or the elements of an array from index `first` on. Returns true if the visitor has
+   * ended the loop.
+   */
   each(visit: Visitor, first = 0): boolean {
     if (!this.isArray && !this.isObject) return false;
     if (this.node === 0) return this.eachIn(this.place, this.start + 1, this.end - 1, first, visit);

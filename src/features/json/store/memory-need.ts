@@ -28,7 +28,10 @@ export class MemoryNeed {
     this.add(bytes + BYTES_PER_PIECE);
   }
 
-  /** Adds a text of any length. It reads a long one, because a bound for all texts of its length would be sixteen times as much. */
+  /**
+   * Adds a text of any length. It reads a long one, because a bound for all texts of its length would be sixteen times
+   * as much.
+   */
   addText(docs: Documents, text: Text): void {
     const bytes = text.end - text.start;
     if (bytes <= docs.pieceBytes) return this.addPiece(bytes);
@@ -42,7 +45,9 @@ export class MemoryNeed {
   }
 }
 
-/** Returns the most pieces that one node gets for a text. Two neighbours together have at least half of `pieceBytes`. */
+/**
+ * Returns the most pieces that one node gets for a text. Two neighbours together have at least half of `pieceBytes`.
+ */
 export function maxPieces(docs: Documents, bytes: number): number {
   return 4 * Math.ceil(bytes / docs.pieceBytes);
 }

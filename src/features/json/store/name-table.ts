@@ -1,6 +1,6 @@
 /**
- * The table of an object's node, which says in which piece a name is. It has open addressing, and holds no names: a hit must be confirmed in the
- * piece. The hash has the secret key of the keyspace.
+ * The table of an object's node, which says in which piece a name is. It has open addressing, and holds no names: a hit
+ * must be confirmed in the piece. The hash has the secret key of the keyspace.
  *
  *   slot   | hash of the name | id of the piece, or 0 if the slot is free |
  */
@@ -39,7 +39,10 @@ export class NameTables {
     if (this.growthBytes(node, names) > 0) this.resize(node, slotsFor(names));
   }
 
-  /** Makes a table smaller that is almost empty, if there is memory for it. It ends the promise of an earlier reservation. */
+  /**
+   * Makes a table smaller that is almost empty, if there is memory for it. It ends the promise of an earlier
+   * reservation.
+   */
   shrink(node: number, names: number): void {
     const slots = this.blocks.word(node, NODE.slots);
     if (slots <= MIN_SLOTS || names >= slots * MIN_LOAD) return;

@@ -1,8 +1,8 @@
 /**
  * Turns long compact text into nodes and pieces. The text lies outside the arena, and may have references already.
  *
- * Invariant 1: a piece ends behind each new node, and is stored before that node is filled. So at every yield all blocks can be reached from the
- *              root, and a build that is given up can be freed.
+ * Invariant 1: a piece ends behind each new node, and is stored before that node is filled. So at every yield all
+ *              blocks can be reached from the root, and a build that is given up can be freed.
  */
 
 import { runToEnd } from '../../../env/pauses.ts';
@@ -57,7 +57,10 @@ export class Packer {
     return root;
   }
 
-  /** Stores the text of a piece of `node` that has become too long, as pieces of about `targetBytes`. Returns them for the directory. */
+  /**
+   * Stores the text of a piece of `node` that has become too long, as pieces of about `targetBytes`. Returns them for
+   * the directory.
+   */
   split(node: number, targetBytes: number): Piece[] {
     const pieces: Piece[] = [];
     runToEnd(this.cut(node, targetBytes, (piece) => pieces.push(piece)));
@@ -110,8 +113,8 @@ export class Packer {
   }
 
   /**
-   * Moves to the end of the last element of one piece, and returns their number. If that element needs a node, it stops at the start of the value,
-   * and the number is negative. It adds the hashes of the names to `hashes`.
+   * Moves to the end of the last element of one piece, and returns their number. If that element needs a node, it stops
+   * at the start of the value, and the number is negative. It adds the hashes of the names to `hashes`.
    */
   private takeElements(targetBytes: number, hashes: number[] | null): number {
     const { buf, end } = this;

@@ -1,4 +1,7 @@
-/** Writes the text of a stored value, with the text of each node in place of its reference. It reads through a view, which may show an earlier moment. */
+/**
+ * Writes the text of a stored value, with the text of each node in place of its reference. It reads through a view,
+ * which may show an earlier moment.
+ */
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { closerOf, QUOTE } from '../text/compact-text.ts';
 import type { TextSink } from '../text/text-buffer.ts';
@@ -13,7 +16,10 @@ import {
   TEXT_HEADER_BYTES,
 } from './blocks.ts';
 
-/** The position in one node, or with node 0 in the root block. It has no offsets of segments, because a view may find a block elsewhere later. */
+/**
+ * The position in one node, or with node 0 in the root block. It has no offsets of segments, because a view may find a
+ * block elsewhere later.
+ */
 interface Position {
   readonly node: number;
   piece: number;

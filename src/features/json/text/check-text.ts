@@ -1,6 +1,7 @@
 /**
- * Checks the JSON of a client and makes it compact: no white space, one spelling for each string, the last of equal names. The order of members
- * and the digits of numbers stay. Text that is compact already, as that of JSON.stringify, is not copied.
+ * Checks the JSON of a client and makes it compact: no white space, one spelling for each string, the last of equal
+ * names. The order of members and the digits of numbers stay. Text that is compact already, as that of JSON.stringify,
+ * is not copied.
  */
 import { isUtf8 } from 'node:buffer';
 import { LastView } from '../../../../native-free-shm/bytes.ts';
@@ -31,7 +32,9 @@ const ARRAY = -1;
 
 /** The arrays and objects that have begun and not ended. */
 class OpenValues {
-  /** These arrays hold, by level, the index of its first member or ARRAY, and the number of rewritten escapes before it. */
+  /**
+   * These arrays hold, by level, the index of its first member or ARRAY, and the number of rewritten escapes before it.
+   */
   readonly firstMembers = new Int32Array(MAX_DEPTH);
   readonly escapes = new Int32Array(MAX_DEPTH);
   /** These arrays hold each member's offset in the result, and a cheap hash of its name. */
@@ -50,7 +53,10 @@ class OpenValues {
 const views = new LastView();
 let reused: OpenValues | null = null;
 
-/** Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column of a mistake. */
+/**
+ * Returns the compact form of buf[start, end), which may be these very bytes. Throws JsonError with the line and column
+ * of a mistake.
+ */
 export function checkText(buf: Buffer, start: number, end: number, hasher: HalfSipHash): CheckedText {
   const depth = usualDepth(buf, views.of(buf), start, end);
   return depth < 0 ? checkFully(buf, start, end, hasher) : { buf, start, end, depth };
@@ -104,7 +110,10 @@ class TextCheck {
     this.hasher = hasher;
   }
 
-  /** Checks values until it has passed `bytes` bytes. Returns true if there are more. It tests for white space itself, because the compiler would not inline all those calls. */
+  /**
+   * Checks values until it has passed `bytes` bytes. Returns true if there are more. It tests for white space itself,
+   * because the compiler would not inline all those calls.
+   */
   step(bytes: number): boolean {
     const { buf, end } = this;
     const { firstMembers } = this.open;

@@ -1,6 +1,6 @@
 /**
- * Reads compact text: valid JSON without white space, in which each string has one spelling (check-text.ts). Stored text may also have
- * references in place of values (store/blocks.ts). Nothing here checks the bytes.
+ * Reads compact text: valid JSON without white space, in which each string has one spelling (check-text.ts). Stored
+ * text may also have references in place of values (store/blocks.ts). Nothing here checks the bytes.
  */
 
 export const QUOTE = 34;
@@ -46,7 +46,10 @@ export function skipString(buf: Buffer, at: number, limit: number): number {
   return at + 1;
 }
 
-/** Returns the end of the value that begins at `at`. For a string, array or object that does not end by `limit`, the result is beyond it. */
+/**
+ * Returns the end of the value that begins at `at`. For a string, array or object that does not end by `limit`, the
+ * result is beyond it.
+ */
 export function skipValue(buf: Buffer, at: number, limit: number): number {
   const first = buf[at];
   if (first === 34) return skipString(buf, at, limit);

@@ -1,10 +1,16 @@
-/** Finds and removes members of an object that have the same name. `starts` has the offsets of its members in compact text. */
+/**
+ * Finds and removes members of an object that have the same name. `starts` has the offsets of its members in compact
+ * text.
+ */
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
-/** The marks of this many members fit the bits of one word, and those of MANY_MEMBERS the bits of `seenBits`. More members need a table. */
+/**
+ * The marks of this many members fit the bits of one word, and those of MANY_MEMBERS the bits of `seenBits`. More
+ * members need a table.
+ */
 const FEW_MEMBERS = 16;
 const MANY_MEMBERS = 512;
 /** A client can choose names whose bits collide, so the searches for equal marks have a bound. */
@@ -37,8 +43,9 @@ function mayHaveEqualAmongMany(marks: Int32Array, first: number, end: number): b
 }
 
 /**
- * Returns for each member the index of the one whose text takes its place: the last of equal names takes the place of the first, and the others
- * get -1. Returns null if all names differ. The hash has a secret key, so that no client can choose names that collide.
+ * Returns for each member the index of the one whose text takes its place: the last of equal names takes the place of
+ * the first, and the others get -1. Returns null if all names differ. The hash has a secret key, so that no client can
+ * choose names that collide.
  */
 export function keptMembers(buf: Buffer, starts: Int32Array, hasher: HalfSipHash): Int32Array | null {
   const count = starts.length;

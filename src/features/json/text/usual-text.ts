@@ -1,9 +1,11 @@
 /**
- * Recognizes the usual document, as JSON.stringify writes it, in half the time of the full check (check-text.ts). It is faster because it
- * neither rewrites, nor pauses, nor explains: at anything else it gives up, and the full check decides.
+ * Recognizes the usual document, as JSON.stringify writes it, in half the time of the full check (check-text.ts). It is
+ * faster because it neither rewrites, nor pauses, nor explains: at anything else it gives up, and the full check
+ * decides.
  *
  * Invariant 1: the full check accepts each text that is recognized here, leaves it as it is, and finds the same depth.
- * Invariant 2: the last byte of the text is a bracket. So a number, or the byte behind a string, needs no test for the end.
+ * Invariant 2: the last byte of the text is a bracket. So a number, or the byte behind a string, needs no test for the
+ *              end.
  */
 import { isUtf8 } from 'node:buffer';
 import { ESCAPED, MAX_DEPTH } from './compact-text.ts';
@@ -89,7 +91,10 @@ const closerOf = (opener: number): number => opener + 2;
 const isOpener = (byte: number): boolean => (byte | 32) === OPEN_OBJECT;
 const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
 
-/** Returns 0 if a word has only plain ASCII. Otherwise its lowest bit lies in the first control character, quote, backslash or byte over 127. */
+/**
+ * Returns 0 if a word has only plain ASCII. Otherwise its lowest bit lies in the first control character, quote,
+ * backslash or byte over 127.
+ */
 const specialBytes = (word: number): number =>
   (((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101) | word) & TOP_BITS;
 const firstFlagged = (special: number): number => (31 - Math.clz32(special & -special)) >> 3;
@@ -123,7 +128,9 @@ function skipString(buf: Buffer, view: DataView, at: number, end: number): numbe
   return skipRestOfString(buf, view, at, end);
 }
 
-/** Works like `skipString`, but also takes characters outside ASCII, and the short escapes apart from that of the slash. */
+/**
+ * Works like `skipString`, but also takes characters outside ASCII, and the short escapes apart from that of the slash.
+ */
 function skipRestOfString(buf: Buffer, view: DataView, at: number, end: number): number {
   while (at < end) {
     // Near the end a word has one byte, and spaces.

@@ -43,7 +43,10 @@ export const describeGroup: RaftHandler = (_raft, session, args, reply) => {
   session.server.control.ask(session, { kind: 'raft', request: { kind: args.count === 2 ? 'join' : 'peer' } });
 };
 
-/** Writes the reply of ROLE. Only the Raft thread knows the offsets of followers, so they are -1. See memberReplication for the others. */
+/**
+ * Writes the reply of ROLE. Only the Raft thread knows the offsets of followers, so they are -1. See memberReplication
+ * for the others.
+ */
 export function memberRole({ server }: Session, _args: Args, reply: ReplyWriter): void {
   const { replication: stream } = server;
   const raft = server.features.raft!;

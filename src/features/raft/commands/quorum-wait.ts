@@ -1,4 +1,7 @@
-/** WAIT and WAITAOF with Raft: the followers count as replicas, beside the ordinary ones. A follower syncs a log entry before it answers. */
+/**
+ * WAIT and WAITAOF with Raft: the followers count as replicas, beside the ordinary ones. A follower syncs a log entry
+ * before it answers.
+ */
 
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';

@@ -46,7 +46,10 @@ export const clientConsistency: RaftHandler = (raft, session, args, reply) => {
   reply.ok();
 };
 
-/** Runs CLIENT TOKEN, at a node that knows the earlier writes of the connection to be committed (src/features/raft/proxy). */
+/**
+ * Runs CLIENT TOKEN, at a node that knows the earlier writes of the connection to be committed
+ * (src/features/raft/proxy).
+ */
 export const clientToken: RaftHandler = (raft, _session, _args, reply) => reply.bulkText(tokenOf(openRegions(raft)));
 
 export const readOnly: RaftHandler = (_raft, session, _args, reply) => {

@@ -3,13 +3,18 @@ import Denque from 'denque';
 import { sizeOfEntry } from './raft-log.ts';
 import type { LogEntry, NodeId, Space } from './raft-types.ts';
 
-/** Tracks a follower's log position and the log entries in flight. After a rejection it probes backwards for the last common log entry. */
+/**
+ * Tracks a follower's log position and the log entries in flight. After a rejection it probes backwards for the last
+ * common log entry.
+ */
 export class FollowerProgress {
   readonly id: NodeId;
   isVoter = false;
   /** The index up to which the follower has stored the leader's log. */
   match = 0;
-  /** The leader's newest broadcast when `match` last rose. An answer to a later one was made after that acknowledgement. */
+  /**
+   * The leader's newest broadcast when `match` last rose. An answer to a later one was made after that acknowledgement.
+   */
   matchNumber = 0;
   /** True if it has denied log entries that it had acknowledged. The driver resets it. */
   hasLostEntries = false;
@@ -86,7 +91,10 @@ export class FollowerProgress {
     this.probeStep = 0;
   }
 
-  /** Moves `next` back after a rejection, in steps that double. It tries the base of the log before it settles for a snapshot. */
+  /**
+   * Moves `next` back after a rejection, in steps that double. It tries the base of the log before it settles for a
+   * snapshot.
+   */
   rejected(index: number, lastPossible: number, baseIndex: number): void {
     const isOutdated = index <= this.match || (this.isProbing && index !== this.next - 1);
     if (isOutdated) return;
@@ -98,7 +106,10 @@ export class FollowerProgress {
     this.needsMessage = true;
   }
 
-  /** Forgets what the follower has acknowledged, because its disk is an old copy. It has caught up when it reaches `lastIndex`. */
+  /**
+   * Forgets what the follower has acknowledged, because its disk is an old copy. It has caught up when it reaches
+   * `lastIndex`.
+   */
   forgetMatch(lastIndex: number): void {
     this.hasLostEntries = true;
     this.match = this.probeStep = 0;

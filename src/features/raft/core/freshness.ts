@@ -1,6 +1,6 @@
 /**
- * How old a follower's data is, without a common clock. The follower timestamps its answers with its own time. The leader returns a timestamp
- * after a majority has confirmed it as leader, together with its commit index.
+ * How old a follower's data is, without a common clock. The follower timestamps its answers with its own time. The
+ * leader returns a timestamp after a majority has confirmed it as leader, together with its commit index.
  */
 const MAX_WAITING = 64;
 
@@ -8,7 +8,10 @@ import Denque from 'denque';
 
 /** Takes and returns times in ms of the follower's clock. `at` returns -Infinity while the age is unknown. */
 export class Freshness {
-  /** The first timestamp is random, so that one from before a restart, when the clock had another origin, is out of range. */
+  /**
+   * The first timestamp is random, so that one from before a restart, when the clock had another origin, is out of
+   * range.
+   */
   private readonly firstTimestamp: number;
   private readonly startMs: number;
   private readonly waiting = new Denque<{ atMs: number; committed: number }>();

@@ -24,7 +24,10 @@ const MAX_SNAPSHOT_PAUSE = 16;
 /** A follower without space has this many election timeouts to help itself before it gets a snapshot. */
 const SELF_HELP_ELECTIONS = 3;
 
-/** The leader's side of Raft for one term. It proposes a no-op log entry when it is created, and puts its messages into the core's outbox. */
+/**
+ * The leader's side of Raft for one term. It proposes a no-op log entry when it is created, and puts its messages into
+ * the core's outbox.
+ */
 export class Leadership {
   readonly term: number;
   readonly electedAtMs: number;
@@ -65,7 +68,10 @@ export class Leadership {
     return this.log.committed >= this.noopIndex;
   }
 
-  /** The end of the lease. A majority refuses votes for `promiseMs` on its clocks, which may run fast while this one runs slow. */
+  /**
+   * The end of the lease. A majority refuses votes for `promiseMs` on its clocks, which may run fast while this one
+   * runs slow.
+   */
   get leaseUntilMs(): number {
     if (!this.hasLease || !this.knowsCommit) return -Infinity;
     const { drift } = this.options.timing;
@@ -108,7 +114,10 @@ export class Leadership {
     );
   }
 
-  /** Returns true if the follower has no space for the log that it lacks. A snapshot may still fit, because keys may have been deleted since. */
+  /**
+   * Returns true if the follower has no space for the log that it lacks. A snapshot may still fit, because keys may
+   * have been deleted since.
+   */
   isOutOfSpace({ noSpaceSinceMs, noSpaceAtMs }: FollowerProgress, nowMs: number): boolean {
     const { electionMs } = this.options.timing;
     return nowMs - noSpaceSinceMs > SELF_HELP_ELECTIONS * electionMs && nowMs - noSpaceAtMs < electionMs;
@@ -128,7 +137,10 @@ export class Leadership {
     return highest;
   }
 
-  /** Returns the voter with the longest log among those that can take over, or NOBODY. Voters with disk space come first. */
+  /**
+   * Returns the voter with the longest log among those that can take over, or NOBODY. Voters with disk space come
+   * first.
+   */
   bestSuccessor(nowMs: number): NodeId {
     const able = this.followers.filter(({ id }) => this.canTakeOver(id, nowMs));
     able.sort((a, b) => +isFullVoter(a) - +isFullVoter(b) || b.match - a.match || b.heardAtMs - a.heardAtMs);
@@ -149,7 +161,10 @@ export class Leadership {
     return this.log.lastIndex;
   }
 
-  /** Proposes new members, and returns the log entry's index. They must differ from the present ones in one node, so that all majorities overlap. */
+  /**
+   * Proposes new members, and returns the log entry's index. They must differ from the present ones in one node, so
+   * that all majorities overlap.
+   */
   changeMembers(members: Members, nowMs: number): number {
     if (!this.mayChangeMembers) throw new Error('The members cannot change yet');
     const index = this.propose('members', encodeMembers(members));
@@ -172,7 +187,10 @@ export class Leadership {
     return true;
   }
 
-  /** Returns a follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver sends it, and calls `snapshotEnded`. */
+  /**
+   * Returns a follower that needs the snapshot at `snapshotIndex` now, or NOBODY. The driver sends it, and calls
+   * `snapshotEnded`.
+   */
   takeSnapshotReceiver(snapshotIndex: number, nowMs: number): NodeId {
     for (const follower of this.followers) {
       const repairs = follower.failedIndex > 0 && follower.failedIndex <= snapshotIndex;
@@ -187,7 +205,10 @@ export class Leadership {
     return NOBODY;
   }
 
-  /** Notes the end of a transfer. The pause before the next one doubles, because a busy follower installs late and a full disk fails again. */
+  /**
+   * Notes the end of a transfer. The pause before the next one doubles, because a busy follower installs late and a
+   * full disk fails again.
+   */
   snapshotEnded(to: NodeId, hasArrived: boolean, nowMs: number): void {
     const follower = this.follower(to);
     if (!follower) return;
@@ -197,7 +218,10 @@ export class Leadership {
     follower.snapshotAtMs = nowMs + Math.min(2 ** doublings, MAX_SNAPSHOT_PAUSE) * this.options.timing.electionMs;
   }
 
-  /** Requests a broadcast if one is due. A commit travels with the next log entry, and gets its own message only if none has come by the tick. */
+  /**
+   * Requests a broadcast if one is due. A commit travels with the next log entry, and gets its own message only if none
+   * has come by the tick.
+   */
   tick(nowMs: number): void {
     if (nowMs >= this.heartbeatAtMs || this.announcedCommit < this.log.committed) this.wantsBroadcast = true;
     const sinceMs = nowMs - 2 * this.options.timing.electionMs;
@@ -249,7 +273,10 @@ export class Leadership {
     return !follower.isProbing && follower.next > this.log.baseIndex && follower.next <= this.log.lastIndex;
   }
 
-  /** Returns the time between heartbeats. A follower with a shorter election timeout than the leader's needs them more often. */
+  /**
+   * Returns the time between heartbeats. A follower with a shorter election timeout than the leader's needs them more
+   * often.
+   */
   private heartbeatMs(): number {
     const { electionMs, heartbeatMs } = this.options.timing;
     let ms = heartbeatMs;
@@ -298,7 +325,9 @@ export class Leadership {
     for (; this.confirmed < number; this.confirmed++) this.confirmedAtMs = this.sentAtMs.shift()!;
   }
 
-  /** Returns the highest value that a majority of the voters has reached. Groups are small, so counting beats sorting. */
+  /**
+   * Returns the highest value that a majority of the voters has reached. Groups are small, so counting beats sorting.
+   */
   private reachedByMajority(own: number, read: (follower: FollowerProgress) => number): number {
     let best = 0;
     for (let i = 0; i <= this.followers.length; i++) {
@@ -311,7 +340,10 @@ export class Leadership {
     return best;
   }
 
-  /** Updates the followers from the log's members. A removed node stays a follower for a short time, so that it learns of its removal. */
+  /**
+   * Updates the followers from the log's members. A removed node stays a follower for a short time, so that it learns
+   * of its removal.
+   */
   private trackMembers(nowMs: number): void {
     const { members, lastIndex } = this.log;
     for (const { id } of members.nodes)

@@ -1,6 +1,7 @@
 /**
- * Raft without clock, socket or disk: terms, elections, and the follower's side of replication. `Leadership` is the leader's side.
- * The driver feeds it, stores `vote` and the log, calls `flush`, and sends the outbox, but only after `vote` is on stable storage.
+ * Raft without clock, socket or disk: terms, elections, and the follower's side of replication. `Leadership` is the
+ * leader's side. The driver feeds it, stores `vote` and the log, calls `flush`, and sends the outbox, but only after
+ * `vote` is on stable storage.
  */
 import { Freshness } from './freshness.ts';
 import { Leadership } from './leadership.ts';
@@ -26,7 +27,10 @@ import {
 /** A node without data lets this many candidates fail for their shorter logs before it passes on its own. */
 const MIN_REJECTED_CANDIDATES = 3;
 
-/** One node's state in one Raft group. Events come in as calls with the current time, and messages go out through `outbox`. */
+/**
+ * One node's state in one Raft group. Events come in as calls with the current time, and messages go out through
+ * `outbox`.
+ */
 export class RaftCore {
   readonly id: NodeId;
   readonly log: RaftLog;
@@ -38,15 +42,23 @@ export class RaftCore {
   leadership: Leadership | null = null;
   /** The current term and vote. A change creates a new object. */
   vote: Vote;
-  /** Without a working disk a node takes no log entries, gives no answers and does not vote. It still learns who leads. */
+  /**
+   * Without a working disk a node takes no log entries, gives no answers and does not vote. It still learns who leads.
+   */
   canStore = true;
-  /** What the answers say of the disk. With `none`, a node that cannot store says so to the leader, and takes its snapshot. */
+  /**
+   * What the answers say of the disk. With `none`, a node that cannot store says so to the leader, and takes its
+   * snapshot.
+   */
   space: Space = 'ok';
   /** The driver may keep a node from standing for election. */
   mayCampaign = true;
   /** True while the data is loading. The node could not serve, so it starts no election by itself. */
   isLoading = false;
-  /** The committed log entry that the data cannot apply, or 0. The node goes on storing and voting, and waits for a snapshot that covers it. */
+  /**
+   * The committed log entry that the data cannot apply, or 0. The node goes on storing and voting, and waits for a
+   * snapshot that covers it.
+   */
   failedIndex = 0;
   private readonly options: CoreOptions;
   private readonly granted = new Set<NodeId>();
@@ -69,7 +81,8 @@ export class RaftCore {
     this.vote = vote.term >= log.lastTerm ? vote : { term: log.lastTerm, votedFor: NOBODY };
     this.freshness = new Freshness(nowMs, options.random());
     this.promiseMs = options.timing.electionMs;
-    this.promisedUntilMs = nowMs + options.timing.storedPromiseMs; // a lease may rest on an answer from before the restart
+    // a lease may rest on an answer from before the restart
+    this.promisedUntilMs = nowMs + options.timing.storedPromiseMs;
     this.resetElectionTimer(nowMs);
     if (hasMajority(log.members, (id) => id === this.id)) this.electionAtMs = nowMs;
   }
@@ -78,7 +91,10 @@ export class RaftCore {
     return this.vote.term;
   }
 
-  /** Prepares a group that a split has just created: no lease rests on this node, and the node that goes first need not wait for a timeout. */
+  /**
+   * Prepares a group that a split has just created: no lease rests on this node, and the node that goes first need not
+   * wait for a timeout.
+   */
   beginNewGroup(goesFirst: boolean, nowMs: number): void {
     this.promisedUntilMs = -Infinity;
     if (goesFirst) this.electionAtMs = Math.min(this.electionAtMs, nowMs + 2 * this.options.timing.heartbeatMs);
@@ -127,7 +143,10 @@ export class RaftCore {
     }
   }
 
-  /** Notes that the log up to `last` has reached stable storage. The write does not count if its log entries were dropped meanwhile. */
+  /**
+   * Notes that the log up to `last` has reached stable storage. The write does not count if its log entries were
+   * dropped meanwhile.
+   */
   stored(last: LogPosition): void {
     if (!this.log.has(last)) return;
     this.log.stored = Math.max(this.log.stored, last.index);
@@ -135,7 +154,10 @@ export class RaftCore {
     else this.owesAnswer = true;
   }
 
-  /** Returns true if the offered snapshot is needed. Then the driver replaces its snapshot and its log, and calls `installed`. */
+  /**
+   * Returns true if the offered snapshot is needed. Then the driver replaces its snapshot and its log, and calls
+   * `installed`.
+   */
   needsSnapshot({ from, to, term, head }: SnapshotOffer, nowMs: number): boolean {
     if (to !== this.id || term < this.term) return false;
     this.observeTerm(term, nowMs);
@@ -150,7 +172,10 @@ export class RaftCore {
     this.log.reset(head);
   }
 
-  /** Forgets the log entries that are neither stored nor committed, as a restart would. This node has acknowledged none of them. */
+  /**
+   * Forgets the log entries that are neither stored nor committed, as a restart would. This node has acknowledged none
+   * of them.
+   */
   dropUnstored(nowMs: number): void {
     const index = Math.max(this.log.stored, this.log.committed);
     if (index >= this.log.lastIndex) return;
@@ -189,7 +214,8 @@ export class RaftCore {
 
   private onElectionTimeout(nowMs: number): void {
     this.leader = NOBODY;
-    // Without data the node cannot serve. But if its longer log keeps every node with data from winning, only it can hand that log out.
+    // Without data the node cannot serve. But if its longer log keeps every node with data from winning, only it can
+    // hand that log out.
     if (this.failedIndex > 0 ? this.rejectedCandidates < MIN_REJECTED_CANDIDATES : this.isLoading) {
       if (this.failedIndex > 0) this.role = 'follower';
       return;
@@ -210,7 +236,10 @@ export class RaftCore {
     this.stepDown(nowMs);
   }
 
-  /** Returns true if this node may campaign. That includes a voter whose removal is not committed: it may have the only log that can win. */
+  /**
+   * Returns true if this node may campaign. That includes a voter whose removal is not committed: it may have the only
+   * log that can win.
+   */
   private isElectable(): boolean {
     const { log, id } = this;
     if (!this.canStore || !this.mayCampaign) return false;
@@ -255,7 +284,10 @@ export class RaftCore {
     this.outbox.push({ kind: 'voted', from: this.id, to: from, term, isPreVote, isGranted });
   }
 
-  /** Returns true while this node refuses votes because it leads or has just heard a leader. Leases rest on this promise. */
+  /**
+   * Returns true while this node refuses votes because it leads or has just heard a leader. Leases rest on this
+   * promise.
+   */
   private backsLeader(nowMs: number): boolean {
     return this.role === 'leader' || nowMs < this.promisedUntilMs;
   }

@@ -1,4 +1,7 @@
-/** The log as the core sees it. Memory holds the newest log entries, and of the others only where terms and members change. */
+/**
+ * The log as the core sees it. Memory holds the newest log entries, and of the others only where terms and members
+ * change.
+ */
 import { decodeMembers, NO_MEMBERS } from './members.ts';
 import type { LogEntry, LogPosition, Members, SnapshotHead } from './raft-types.ts';
 
@@ -16,7 +19,10 @@ export function sizeOfEntry(entry: LogEntry): number {
   return entry.bytes.length + ENTRY_OVERHEAD;
 }
 
-/** Tracks the indexes, terms and members of a log. It caches the newest log entries, reads older ones from `storage`, and never writes there. */
+/**
+ * Tracks the indexes, terms and members of a log. It caches the newest log entries, reads older ones from `storage`,
+ * and never writes there.
+ */
 export class RaftLog {
   lastIndex = 0;
   /** Log entries up to here are on stable storage. */
@@ -100,7 +106,9 @@ export class RaftLog {
     this.stored = Math.min(this.stored, index);
   }
 
-  /** Restarts the log from a snapshot. At the start `base` may lie before it, if the storage has kept older log entries. */
+  /**
+   * Restarts the log from a snapshot. At the start `base` may lie before it, if the storage has kept older log entries.
+   */
   reset(head: SnapshotHead, base: LogPosition = head): void {
     this.terms = [{ index: base.index, term: base.term }];
     this.memberships = [{ index: head.index, members: head.members }];

@@ -103,7 +103,10 @@ export interface Append extends Envelope {
   readonly timestamp: number;
 }
 
-/** The disk space of a node. With `low` it stores log entries in its reserve, and with `none` it cannot. Messages name a value by its position here. */
+/**
+ * The disk space of a node. With `low` it stores log entries in its reserve, and with `none` it cannot. Messages name a
+ * value by its position here.
+ */
 export const SPACES = ['ok', 'low', 'none'] as const;
 export type Space = (typeof SPACES)[number];
 
@@ -111,17 +114,26 @@ export interface AppendAnswer extends Envelope {
   readonly kind: 'appended';
   /** The `previousIndex` that did not match, or 0. */
   readonly rejected: number;
-  /** The index up to which the log is the leader's and on stable storage. With `rejected`, it is the last index that can match. */
+  /**
+   * The index up to which the log is the leader's and on stable storage. With `rejected`, it is the last index that can
+   * match.
+   */
   readonly index: number;
   /** The highest broadcast number that the sender has seen in this term. */
   readonly number: number;
   /** A timestamp of the sender's own clock. */
   readonly timestamp: number;
-  /** The index of a log entry that the sender cannot apply, so it needs a snapshot that covers it. It is absent while the data is sound. */
+  /**
+   * The index of a log entry that the sender cannot apply, so it needs a snapshot that covers it. It is absent while
+   * the data is sound.
+   */
   readonly failedIndex?: number;
   /** It is absent while the sender has space. With `none` the answer says nothing else, and counts for no majority. */
   readonly space?: Exclude<Space, 'ok'>;
-  /** The sender refuses votes for this many ms after it has received the broadcast `number`. The field is absent if that is `Timing.defaultPromiseMs`. */
+  /**
+   * The sender refuses votes for this many ms after it has received the broadcast `number`. The field is absent if that
+   * is `Timing.defaultPromiseMs`.
+   */
   readonly promiseMs?: number;
 }
 
@@ -132,7 +144,10 @@ export interface TimeoutNow extends Envelope {
 
 export type Message = VoteRequest | VoteAnswer | Append | AppendAnswer | TimeoutNow | TransferRequest | StoredMark;
 
-/** The leader tells a follower how far a member has stored the committed log. It is for the driver, and the core never gets it. */
+/**
+ * The leader tells a follower how far a member has stored the committed log. It is for the driver, and the core never
+ * gets it.
+ */
 export interface StoredMark extends Envelope {
   readonly kind: 'stored';
   readonly member: NodeId;

@@ -1,6 +1,7 @@
 /**
- * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats. It cuts and commits in
- * shared memory; worker 0 applies log entries (entry-queue.ts), and the acceptor does the rest (region-tasks.ts).
+ * The server's data as the Raft thread uses it. This thread takes no latch, so a slow command cannot stop heartbeats.
+ * It cuts and commits in shared memory; worker 0 applies log entries (entry-queue.ts), and the acceptor does the rest
+ * (region-tasks.ts).
  */
 
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
@@ -20,9 +21,15 @@ import { withoutUsers } from '../users/user-lines.ts';
 
 /** The min time between two orders to apply. So under load a follower does not wake its worker for each log entry. */
 const APPLY_GAP_MS = 4;
-/** Waiters are also woken at this interval, because a write that waits for free space in a journal does not check again after it has registered. */
+/**
+ * Waiters are also woken at this interval, because a write that waits for free space in a journal does not check again
+ * after it has registered.
+ */
 const WAITERS_MS = 100;
-/** The thread for snapshots starts after this many bytes of log entries. It starts early, because a leader cuts no log entry while a snapshot begins. */
+/**
+ * The thread for snapshots starts after this many bytes of log entries. It starts early, because a leader cuts no log
+ * entry while a snapshot begins.
+ */
 const PREPARE_AFTER_BYTES = 1 << 20;
 
 /** The Raft thread's connection to the acceptor and the workers. `open` returns the RegionData of a region. */
@@ -92,7 +99,10 @@ export class DataLink {
     for (let thread = FIRST_WORKER; thread < this.doorbells.length; thread++) this.ring(thread);
   }
 
-  /** Lets the workers answer as those of a single server after a failed sync, so that no write waits for its commit for ever. `errno` is negative. */
+  /**
+   * Lets the workers answer as those of a single server after a failed sync, so that no write waits for its commit for
+   * ever. `errno` is negative.
+   */
   refuseWrites(errno: number): void {
     if (this.control.state !== 0) return;
     this.control.reportSyncFailure(0, errno);
@@ -148,7 +158,8 @@ class LinkedRegion implements RegionData {
       this.ask({ kind: 'discard' }, () => done({ index: entries[position].index, offset, message }));
     };
     const send = (): void => {
-      // A log entry that fails changes the mode of its region. That must not reach the shards of a region that has just split off.
+      // A log entry that fails changes the mode of its region. That must not reach the shards of a region that has just
+      // split off.
       if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
       this.appliedAtMs = systemClock.uptimeMs();
       const id = link.expect(take);
@@ -239,7 +250,10 @@ class LinkedRegion implements RegionData {
     }
   }
 
-  /** Keeps the freshness from advancing: the log of this region says nothing about the age of shards that it has given away. */
+  /**
+   * Keeps the freshness from advancing: the log of this region says nothing about the age of shards that it has given
+   * away.
+   */
   private withOldFreshness(status: RegionStatus): RegionStatus {
     return { ...status, freshAtMs: Math.min(status.freshAtMs, this.words.status[STATUS.freshAtMs]) };
   }

@@ -1,4 +1,7 @@
-/** Proves to the acceptor what QuorumWaits proves for the reply of a read: the data of one moment is committed, and no other node led then. */
+/**
+ * Proves to the acceptor what QuorumWaits proves for the reply of a read: the data of one moment is committed, and no
+ * other node led then.
+ */
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import { type JournalMemory, JournalWords } from '../../../storage/journal/journal-memory.ts';
 import { type RegionWords, TICKET } from '../raft-memory.ts';

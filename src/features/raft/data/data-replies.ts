@@ -1,6 +1,6 @@
 /**
- * With Raft: which replies of the running batch show data, and which of them acknowledge a write. If the leader is deposed while it holds
- * them, each gets its own outcome (rule "a deposed leader answers exactly").
+ * With Raft: which replies of the running batch show data, and which of them acknowledge a write. If the leader is
+ * deposed while it holds them, each gets its own outcome (rule "a deposed leader answers exactly").
  *
  *   marks    start in the reply buffer, shard, position behind the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
  */
@@ -12,7 +12,9 @@ import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE } from '../raft-memory.ts';
 
 export const MARK_WORDS = 3;
-/** These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed. */
+/**
+ * These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed.
+ */
 export const READ = -1;
 export const WIDE_WRITE = -2;
 export const PUSHES = -3;
@@ -35,7 +37,8 @@ export class DataReplies implements ReplyLedger {
   /** Numbers the batches. */
   batch = 1;
   /**
-   * `ledIn` has, by shard, the last batch that used it as leader. `provedIn` has, by region, the last batch that needs no more proof of leadership.
+   * `ledIn` has, by shard, the last batch that used it as leader. `provedIn` has, by region, the last batch that needs
+   * no more proof of leadership.
    */
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
@@ -54,19 +57,28 @@ export class DataReplies implements ReplyLedger {
     this.provedIn = new Float64Array(raft.regions.length);
   }
 
-  /** Notes that the batch uses a shard. It runs under the shard's latch, because the role may have changed when the batch ends. */
+  /**
+   * Notes that the batch uses a shard. It runs under the shard's latch, because the role may have changed when the
+   * batch ends.
+   */
   recordUse(shard: number): void {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
-  /** Notes that the running command has just published records. One of their shards is enough, because no log entry cuts a transaction. */
+  /**
+   * Notes that the running command has just published records. One of their shards is enough, because no log entry cuts
+   * a transaction.
+   */
   markWrite(command: CommandInfo): void {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
     const { lastShard, lastEnd } = this.ctx.keyChanges;
     this.markWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);
   }
 
-  /** Notes the write of a blocked client that another command has served, in one of these shards. The head is not before that write. */
+  /**
+   * Notes the write of a blocked client that another command has served, in one of these shards. The head is not before
+   * that write.
+   */
   recordServed({ server }: Session, shards: readonly number[]): void {
     const { journals } = server;
     const open = shards.filter((shard) => journals[shard].durable() < journals[shard].head());
@@ -89,7 +101,8 @@ export class DataReplies implements ReplyLedger {
     const client = raftClient(session);
     client.lastWriteShard = shard;
     client.lastWritePosition = position;
-    // The commit of this write proves that the node still led after the batch had arrived. With rules the reply may not wait for it.
+    // The commit of this write proves that the node still led after the batch had arrived. With rules the reply may not
+    // wait for it.
     if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
   }
 

@@ -1,5 +1,6 @@
 /**
- * Applies committed log entries. Records run as in a replay: at time 0, so no key expires for them, and without a journal.
+ * Applies committed log entries. Records run as in a replay: at time 0, so no key expires for them, and without a
+ * journal.
  *
  * Invariant 1: a log entry runs under one hold of its latches, so readers see a prefix of the log.
  */
@@ -20,14 +21,20 @@ import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
 
-/** A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole group. */
+/**
+ * A shard's time follows the leader's clock by at most this much. Else one wrong clock would stop time in the whole
+ * group.
+ */
 export const MAX_AHEAD_MS = 5000;
 
 /** Runs the records of committed log entries on the shards, one log entry at a time. */
 export class EntryApplier {
   private readonly executor: Executor;
   private readonly applier: RecordApplier;
-  /** The values of the long RESTOREs in the next log entry, by the offsets of their records. It is null until `prepare` has searched it. */
+  /**
+   * The values of the long RESTOREs in the next log entry, by the offsets of their records. It is null until `prepare`
+   * has searched it.
+   */
   private builds: Map<number, PayloadBuild> | null = null;
   private readonly pipeline: PipelineReader;
   private readonly reader = new RequestReader();
@@ -35,8 +42,9 @@ export class EntryApplier {
   private readonly onBadRecord: (error: BadEntryError) => void;
 
   /**
-   * The context of `executor` must have no sinks, and only this object may use it. `onBadRecord` is called for a record that cannot be applied, under
-   * the latches of what the log entry has changed. If it returns, the record is skipped. If it throws, `apply` ends with that error.
+   * The context of `executor` must have no sinks, and only this object may use it. `onBadRecord` is called for a record
+   * that cannot be applied, under the latches of what the log entry has changed. If it returns, the record is skipped.
+   * If it throws, `apply` ends with that error.
    */
   constructor(executor: Executor, onBadRecord: (error: BadEntryError) => void) {
     this.onBadRecord = onBadRecord;
@@ -49,8 +57,8 @@ export class EntryApplier {
   }
 
   /**
-   * Builds the values of a log entry's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns what
-   * RecordApplier.buildAhead does. Once it has been called, `endEntry` must follow.
+   * Builds the values of a log entry's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns
+   * what RecordApplier.buildAhead does. Once it has been called, `endEntry` must follow.
    */
   prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): Verdict {
     if (entry.length <= LONG_PAYLOAD_BYTES) return DONE;
@@ -67,7 +75,10 @@ export class EntryApplier {
     this.builds = null;
   }
 
-  /** Begins a build for each long RESTORE of the log entry. It leaves whatever is malformed to `apply`, which reports it. */
+  /**
+   * Begins a build for each long RESTORE of the log entry. It leaves whatever is malformed to `apply`, which reports
+   * it.
+   */
   private findBuilds(entry: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
     const builds = new Map<number, PayloadBuild>();
     // Records name their commands in capitals, so most log entries need not be parsed twice.
@@ -91,8 +102,8 @@ export class EntryApplier {
   }
 
   /**
-   * Applies the parts for `shards`. Returns false if a latch is busy: then nothing has happened, and the thread will be woken.
-   * `priority` means the same as in Executor.executeWaiting.
+   * Applies the parts for `shards`. Returns false if a latch is busy: then nothing has happened, and the thread will be
+   * woken. `priority` means the same as in Executor.executeWaiting.
    */
   apply(entry: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;
@@ -115,8 +126,8 @@ export class EntryApplier {
   }
 
   /**
-   * Moves the held shards to the leader's time, and returns their time. If this node leads next, what has expired for the last leader stays
-   * expired (rule "time per shard").
+   * Moves the held shards to the leader's time, and returns their time. If this node leads next, what has expired for
+   * the last leader stays expired (rule "time per shard").
    */
   private enterShards(leaderMs: number, { first, end }: ShardRange, nowMs: number): number {
     const { executor } = this;

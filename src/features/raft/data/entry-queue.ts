@@ -16,7 +16,9 @@ import { EntryApplier } from './entry-applier.ts';
 
 const SLICE_MS = 4;
 
-/** Queues the ApplyOrders that arrive on `port`, and answers each when its log entries are applied or one has failed. */
+/**
+ * Queues the ApplyOrders that arrive on `port`, and answers each when its log entries are applied or one has failed.
+ */
 export class EntryQueue {
   private readonly worker: WorkerThread;
   private readonly port: MessagePort;
@@ -73,7 +75,10 @@ export class EntryQueue {
     worker.dispatcher.publish();
   }
 
-  /** Marks the region as loading, under the latches of a half-applied log entry. Reads that have passed the gate go back to it, and find no data. */
+  /**
+   * Marks the region as loading, under the latches of a half-applied log entry. Reads that have passed the gate go back
+   * to it, and find no data.
+   */
   private hideRegion(): void {
     const { access } = this.worker;
     const region = this.worker.server.features.raft!.regions[this.orders.peekFront()!.region];

@@ -1,4 +1,7 @@
-/** Refuses the writes that an earlier program cannot apply, while the group may still have such a member (../group-version.ts). */
+/**
+ * Refuses the writes that an earlier program cannot apply, while the group may still have such a member
+ * (../group-version.ts).
+ */
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { Args } from '../../../resp/args.ts';
@@ -7,7 +10,10 @@ import { RDB_TYPE } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { groupVersion } from '../group-view.ts';
 import type { RaftWords } from '../raft-memory.ts';
 
-/** This version adds JSON, Bloom filters, vector sets and search indexes. The commands of a further module need a further version. */
+/**
+ * This version adds JSON, Bloom filters, vector sets and search indexes. The commands of a further module need a
+ * further version.
+ */
 const VERSION_WITH_MODULES = 3;
 const NOT_YET =
   `TRYAGAIN JSON, Bloom filters, vector sets and search indexes cannot be written until the group has version ${VERSION_WITH_MODULES}. ` +

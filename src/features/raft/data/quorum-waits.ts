@@ -1,8 +1,9 @@
 /**
  * What outputs wait for with Raft, besides committed positions, and what becomes of them when the leader is deposed.
  *
- * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its `positions` get a further pair: a negative
- * number for region and TICKET kind in place of the shard, and the ticket in place of the position.
+ * A read of the leader also needs proof that no other node led (rule "a read needs proof"). Its `positions` get a
+ * further pair: a negative number for region and TICKET kind in place of the shard, and the ticket in place of the
+ * position.
  */
 import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
@@ -28,7 +29,10 @@ export interface QuorumWaitsDeps {
 
 /** Holds a worker's outputs until their writes are committed and their reads are confirmed. */
 export class QuorumWaits implements CommitWait {
-  /** A commit costs the members as much CPU as some twenty commands, so fewer and larger ones raise the throughput by a sixth. */
+  /**
+   * A commit costs the members as much CPU as some twenty commands, so fewer and larger ones raise the throughput by a
+   * sixth.
+   */
   readonly quietMs = 0.06;
   private readonly replies: DataReplies;
   private readonly deps: QuorumWaitsDeps;
@@ -39,7 +43,10 @@ export class QuorumWaits implements CommitWait {
     this.replies = deps.batch.replies as DataReplies;
   }
 
-  /** Returns `positions`, or a copy with the tickets that the reads of the batch need. It is called at the end of a batch. */
+  /**
+   * Returns `positions`, or a copy with the tickets that the reads of the batch need. It is called at the end of a
+   * batch.
+   */
   withTickets(positions: number[]): number[] {
     const { raft, batch, uptimeMs } = this.deps;
     const { ledIn, provedIn, readMode, batch: now } = this.replies;

@@ -1,9 +1,9 @@
 /**
- * The gate of Raft: may this node run a command? It is needed only while STATE.asksPlacement is set, and its answer holds while the state word stays
- * the same (rule "decide under the latch").
+ * The gate of Raft: may this node run a command? It is needed only while STATE.asksPlacement is set, and its answer
+ * holds while the state word stays the same (rule "decide under the latch").
  *
- * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use several, and each region
- * commits its own part. Function libraries belong to region 0.
+ * A command, EXEC or script uses the keys of one region. Commands on the whole keyspace (DBSIZE, SCAN, FLUSHALL) use
+ * several, and each region commits its own part. Function libraries belong to region 0.
  */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -45,7 +45,10 @@ export function isWellFormed(session: Session, command: CommandInfo, args: Args)
 
 /** Finds the region of a command, and checks that this node can serve it there. */
 export class RegionGate {
-  /** If true, commands on the whole keyspace use only the regions that this node serves, as cluster clients expect. Otherwise they need all. */
+  /**
+   * If true, commands on the whole keyspace use only the regions that this node serves, as cluster clients expect.
+   * Otherwise they need all.
+   */
   sharesKeyspace = false;
   /**
    * Has 1 for each region in which the running command has been admitted. It is valid while STATE.asksPlacement is set.
@@ -64,8 +67,8 @@ export class RegionGate {
   }
 
   /**
-   * Checks a well-formed command that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region that this node cannot serve
-   * now. After HERE, `admitted` has the regions that the command may use.
+   * Checks a well-formed command that is about to run, not to be queued. Returns HERE, SEVERAL_REGIONS, or the region
+   * that this node cannot serve now. After HERE, `admitted` has the regions that the command may use.
    */
   admit(session: Session, command: CommandInfo, args: Args): number {
     const { multi } = session;
@@ -130,7 +133,10 @@ export class RegionGate {
     return region;
   }
 
-  /** Merges the regions of the command's keys into `region`, which is that of the keys so far, NO_KEYS or SEVERAL_REGIONS. */
+  /**
+   * Merges the regions of the command's keys into `region`, which is that of the keys so far, NO_KEYS or
+   * SEVERAL_REGIONS.
+   */
   private addKeys(region: number, command: CommandInfo, args: Args): number {
     const { ctx } = this;
     const hasKeys = command.spec.keys.length > 0;

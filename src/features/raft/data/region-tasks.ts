@@ -5,8 +5,8 @@
  *      ▲            ▲            │            │
  *      └────────────┴──────── deposed ◄───────┘
  *
- * Invariant 1: a region stays `deposed` until every worker has failed all that waits for it. Only then do its durable positions jump over
- *              records that were not committed (rule "a deposed leader answers exactly").
+ * Invariant 1: a region stays `deposed` until every worker has failed all that waits for it. Only then do its durable
+ *              positions jump over records that were not committed (rule "a deposed leader answers exactly").
  */
 import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -65,7 +65,10 @@ export class RegionTasks {
     host.atExit(() => own.port1.close());
   }
 
-  /** Saves to `path` what the start has loaded from the files of a server without Raft. Returns false if there is nothing. */
+  /**
+   * Saves to `path` what the start has loaded from the files of a server without Raft. Returns false if there is
+   * nothing.
+   */
   async saveOldData(path: string): Promise<boolean> {
     const { access, memory } = this.acceptor;
     const hasKeys = access.spaces.some((ks) => Array.from({ length: ks.databases }).some((_, db) => ks.count(db) > 0));

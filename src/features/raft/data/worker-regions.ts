@@ -16,7 +16,10 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
   empty: removeKeys,
 };
 
-/** Fails all that waits for the shards. Afterwards this worker keeps no reply or push that shows an uncommitted change of them. */
+/**
+ * Fails all that waits for the shards. Afterwards this worker keeps no reply or push that shows an uncommitted change
+ * of them.
+ */
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;

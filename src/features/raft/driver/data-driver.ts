@@ -95,7 +95,8 @@ export class DataDriver {
       if (!this.serves || this.wanted === 'following') this.depose();
       else if (this.isPaused !== (this.wanted === 'paused')) this.pause(!this.isPaused);
     } else if (this.repair.failure !== null) {
-      // The leader takes no snapshot until a majority has the region of its last split, so splits must go on without data.
+      // The leader takes no snapshot until a majority has the region of its last split, so splits must go on without
+      // data.
       if (this.applied < log.committed) this.applyBatch();
     } else if (this.needsLoad) {
       if (!this.isSaving) this.load();
@@ -103,7 +104,10 @@ export class DataDriver {
     else if (leadership && this.applied === log.lastIndex && this.wanted !== 'following') this.lead(leadership);
   }
 
-  /** Saves a snapshot. `begun` gets the log position that the file shows, or null if there is none. On a leader it is not committed yet. */
+  /**
+   * Saves a snapshot. `begun` gets the log position that the file shows, or null if there is none. On a leader it is
+   * not committed yet.
+   */
   save(path: string, isUrgent: boolean, begun: (position: LogPosition | null) => void, done: Done): void {
     this.order = 'save';
     this.isSaving = true;

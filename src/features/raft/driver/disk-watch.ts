@@ -55,7 +55,10 @@ export class DiskWatch {
     this.isGroupFull = isGroupFull;
   }
 
-  /** True if the only voter has a log entry that is too large for its reserve. It must end its term to drop it, so that deletions can follow. */
+  /**
+   * True if the only voter has a log entry that is too large for its reserve. It must end its term to drop it, so that
+   * deletions can follow.
+   */
   private get isBlockedAlone(): boolean {
     const { core, host } = this.region;
     if (this.writer.disk !== 'full' || host.space.reservedBytes === 0 || !core.leadership?.knowsCommit) return false;

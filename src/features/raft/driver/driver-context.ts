@@ -27,6 +27,9 @@ export interface DriverContext extends RegionPorts {
   report(text: string): void;
   warn(text: string): void;
   fail(error: Error): void;
-  /** Gives shards to `nextChild`. `forkIndex` is the split that its directory and memory have reached, or 0 if its data has to be loaded. */
+  /**
+   * Gives shards to `nextChild`. `forkIndex` is the split that its directory and memory have reached, or 0 if its data
+   * has to be loaded.
+   */
   splitOff(forkIndex: number): void;
 }

@@ -110,8 +110,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Waits until a change of members or a split may begin. After a split the members stay until the new region is settled: it needs them, and they
-   * learn of it only from this log.
+   * Waits until a change of members or a split may begin. After a split the members stay until the new region is
+   * settled: it needs them, and they learn of it only from this log.
    */
   private mayReshape(leadership: Leadership): Condition {
     return () => this.leads(leadership) && leadership.mayChangeMembers && this.driver.serves && this.region.isSettled;
@@ -169,7 +169,10 @@ export class LeaderTasks {
     yield () => !this.leads(leadership);
   }
 
-  /** Proposes a split. The data stops leading first: once the log entry is out, the new region can elect another leader for its shards. */
+  /**
+   * Proposes a split. The data stops leading first: once the log entry is out, the new region can elect another leader
+   * for its shards.
+   */
   private *proposeSplit(leadership: Leadership): Steps {
     yield this.mayReshape(leadership);
     yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);

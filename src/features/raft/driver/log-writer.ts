@@ -1,4 +1,7 @@
-/** Brings the vote and the log to the store, and knows the state of the disk. One write takes all log entries that came during the one before. */
+/**
+ * Brings the vote and the log to the store, and knows the state of the disk. One write takes all log entries that came
+ * during the one before.
+ */
 import { sizeOfEntry } from '../core/raft-log.ts';
 import { type LogEntry, NOBODY } from '../core/raft-types.ts';
 import { childOfSplit } from '../region-layout.ts';
@@ -9,14 +12,17 @@ import type { DriverContext } from './driver-context.ts';
 const BATCHES_PER_WRITE = 16;
 /** A write hangs when it takes longer than this many election timeouts. */
 const HANG_ELECTIONS = 10;
-/** A write is retried this many times with space from the reserve. If it still fails, another program takes the space, or the disk has no free inodes. */
+/**
+ * A write is retried this many times with space from the reserve. If it still fails, another program takes the space,
+ * or the disk has no free inodes.
+ */
 const MAX_RELEASES = 3;
 
 const addSize = (sum: number, entry: LogEntry): number => sum + sizeOfEntry(entry);
 
 /**
- * Writes the core's vote and log entries to the store. A write that finds no space gets some of the reserve. If that does not help, the disk
- * counts as `full`, and is tried again after an election timeout. Any other error is final.
+ * Writes the core's vote and log entries to the store. A write that finds no space gets some of the reserve. If that
+ * does not help, the disk counts as `full`, and is tried again after an election timeout. Any other error is final.
  */
 export class LogWriter {
   disk: DiskState = 'ok';
@@ -69,19 +75,24 @@ export class LogWriter {
     if (this.resetIndex > 0 && !this.resetLog(this.resetIndex)) return;
     if (this.disk === 'full' && !this.compact(0)) return;
     if (this.disk === 'full' && core.leader === NOBODY) {
-      // The group may need this node for a majority. A log entry that is too large for the reserve must not keep it out.
+      // The group may need this node for a majority. A log entry that is too large for the reserve must not keep it
+      // out.
       core.dropUnstored(host.nowMs());
       host.space.renew();
     }
     if (!this.saveVote()) return;
     if (store.lastIndex > log.stored && !this.attempt(() => store.dropAfter(log.stored))) return;
-    // The rest of the reserve is for a snapshot. Without it, a follower that the others have left behind could never return.
+    // The rest of the reserve is for a snapshot. Without it, a follower that the others have left behind could never
+    // return.
     if (host.space.spentShare >= 1 && core.leadership === null) this.markFull();
     else if (log.stored < log.lastIndex) this.write(log.read(log.stored + 1, log.lastIndex, this.maxWriteBytes));
     else this.recover();
   }
 
-  /** Drops the whole log after the installation of the snapshot at `index`. After false, `step` repeats it before any other write. */
+  /**
+   * Drops the whole log after the installation of the snapshot at `index`. After false, `step` repeats it before any
+   * other write.
+   */
   resetLog(index: number): boolean {
     const isDone = this.attempt(() => this.region.store.resetLog(index));
     this.resetIndex = isDone ? 0 : index;
@@ -97,7 +108,9 @@ export class LogWriter {
     return isDone;
   }
 
-  /** Runs a change of the store. If it throws, this makes room or marks the disk as full or failed, and returns false. */
+  /**
+   * Runs a change of the store. If it throws, this makes room or marks the disk as full or failed, and returns false.
+   */
   attempt(change: () => void): boolean {
     try {
       change();

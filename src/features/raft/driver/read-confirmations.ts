@@ -1,4 +1,7 @@
-/** Confirms the tickets of reads. One confirmation of each kind is on its way; reads that come meanwhile share the next one. */
+/**
+ * Confirms the tickets of reads. One confirmation of each kind is on its way; reads that come meanwhile share the next
+ * one.
+ */
 import type { Leadership } from '../core/leadership.ts';
 import { NO_BYTES } from '../core/raft-log.ts';
 import type { DriverContext } from './driver-context.ts';
@@ -27,7 +30,10 @@ class Tickets {
   }
 }
 
-/** Turns the read tickets of a region into broadcasts (`byIndex`) and log entries (`byLog`), and tracks which are confirmed. */
+/**
+ * Turns the read tickets of a region into broadcasts (`byIndex`) and log entries (`byLog`), and tracks which are
+ * confirmed.
+ */
 export class ReadConfirmations {
   readonly byIndex = new Tickets();
   readonly byLog = new Tickets();
@@ -51,7 +57,10 @@ export class ReadConfirmations {
     if (this.byIndex.needsConfirmation(ticket)) this.byIndex.ask(ticket, leadership.confirmReads());
   }
 
-  /** Ties new `log` tickets to the log entry at `unsentIndex`, which has not left this node. If no write has created that log entry, a no-op does. */
+  /**
+   * Ties new `log` tickets to the log entry at `unsentIndex`, which has not left this node. If no write has created
+   * that log entry, a no-op does.
+   */
   askForEntry(leadership: Leadership, unsentIndex: number): void {
     const ticket = this.region.data.readTicket('log');
     if (!this.byLog.needsConfirmation(ticket)) return;

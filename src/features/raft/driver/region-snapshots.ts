@@ -26,7 +26,9 @@ interface Draft {
   head: SnapshotHead | null;
 }
 
-/** Manages the snapshots of one region. `request` and `receive` only note the work; `step` does it in the region's turn. */
+/**
+ * Manages the snapshots of one region. `request` and `receive` only note the work; `step` does it in the region's turn.
+ */
 export class RegionSnapshots {
   private readonly region: DriverContext;
   private readonly writer: LogWriter;
@@ -109,7 +111,10 @@ export class RegionSnapshots {
     return this.writer.storedBytes - this.coveredBytes >= this.region.host.limits.snapshotAfterBytes;
   }
 
-  /** Returns true if the next snapshot must not wait for a slow replica: the disk would fill, or memory is the only copy of the data. */
+  /**
+   * Returns true if the next snapshot must not wait for a slow replica: the disk would fill, or memory is the only copy
+   * of the data.
+   */
   private isUrgent(nowMs: number): boolean {
     const { host, core, store } = this.region;
     const failedIndex = core.leadership?.highestFailedIndex(nowMs) ?? 0;
@@ -153,7 +158,10 @@ export class RegionSnapshots {
     );
   }
 
-  /** Makes a saved draft the snapshot. A leader's file shows writes that were not committed, so it counts only once exactly those log entries are. */
+  /**
+   * Makes a saved draft the snapshot. A leader's file shows writes that were not committed, so it counts only once
+   * exactly those log entries are.
+   */
   private adopt(draft: Draft): void {
     const { store, core, host } = this.region;
     const { head } = draft;
@@ -161,7 +169,8 @@ export class RegionSnapshots {
     if (head && head.index <= (store.snapshot?.head.index ?? 0)) return this.drop(draft, null);
     if (!head || !core.log.has(head)) return this.drop(draft, new Error('the leader has changed'));
     if (!this.diskAllows(head.index)) return this.drop(draft, this.diskError());
-    // A leader's file can cover a log entry that its own rebuild has failed at. The file is right if its last log entry is committed.
+    // A leader's file can cover a log entry that its own rebuild has failed at. The file is right if its last log entry
+    // is committed.
     const { failure } = this.driver.repair;
     if (failure && head.index < failure.index) return this.drop(draft, new Error(NO_DATA));
     if (core.log.stored < head.index || this.writer.isBusy) return;
@@ -243,7 +252,8 @@ export class RegionSnapshots {
     const { core, store } = this.region;
     const mustWait = this.writer.isWriting || !this.driver.isIdleFollower || this.driver.isSaving;
     const { head } = offer;
-    // The log entries after such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the disk first.
+    // The log entries after such a snapshot may be acknowledged, so the log stays. It must reach the snapshot on the
+    // disk first.
     const keepsLog = core.failedIndex > 0 && core.failedIndex <= head.index && core.canStore && core.log.has(head);
     if ((mustWait || (keepsLog && core.log.stored < head.index)) && offer.term >= core.term) return;
     this.received = null;
@@ -254,7 +264,8 @@ export class RegionSnapshots {
 
   private install(head: SnapshotHead, path: string, keepsLog: boolean): boolean {
     const { core, store } = this.region;
-    // This node has missed splits. The new regions come first, so that no crash leaves this one with shards that its snapshot lacks.
+    // This node has missed splits. The new regions come first, so that no crash leaves this one with shards that its
+    // snapshot lacks.
     while (this.region.shards.end > head.shards.end)
       if (!this.writer.attempt(() => this.region.splitOff(0))) return false;
     if (!this.writer.attempt(() => store.adoptSnapshot(path, head))) return false;

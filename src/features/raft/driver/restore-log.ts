@@ -26,7 +26,10 @@ export function restoreLog(store: RegionStore, visit: (entry: LogEntry) => void)
   return log;
 }
 
-/** Returns false for a region that began empty because this node missed its split. The node cannot lead it before another node has filled it. */
+/**
+ * Returns false for a region that began empty because this node missed its split. The node cannot lead it before
+ * another node has filled it.
+ */
 export function isRegionFilled(store: RegionStore, region: number, shardCount: number): boolean {
   if (beginsWithKeys(store.snapshot?.head, region, shardCount)) return true;
   let hasSplit = false;

@@ -1,9 +1,11 @@
 /**
- * Members whose disk is an old copy. The leader makes such a voter a learner, fills its log, and promotes it again like a new node.
- * Its id may stay: once the demotion is committed, no election can be won with a vote that it has forgotten.
+ * Members whose disk is an old copy. The leader makes such a voter a learner, fills its log, and promotes it again like
+ * a new node. Its id may stay: once the demotion is committed, no election can be won with a vote that it has
+ * forgotten.
  *
- * The core notices a member that denies what it has acknowledged in the present term. So that a later leader notices it, too, each leader tells
- * its followers a *mark* for every member: how far it has stored committed log entries. A sound disk never loses those. Marks are only in memory.
+ * The core notices a member that denies what it has acknowledged in the present term. So that a later leader notices
+ * it, too, each leader tells its followers a *mark* for every member: how far it has stored committed log entries. A
+ * sound disk never loses those. Marks are only in memory.
  */
 import type { Leadership } from '../core/leadership.ts';
 import { hasMajority, isVoter, memberOf, votersOf, withoutMember } from '../core/members.ts';
@@ -12,7 +14,10 @@ import type { DriverContext } from './driver-context.ts';
 
 /** The version of the group from which the leader may send marks. */
 const MARKS_VERSION = 2;
-/** A demotion leaves at least this many voters, so that no write is acknowledged from one disk. Two voters elect only together, so a forgotten vote does no harm there. */
+/**
+ * A demotion leaves at least this many voters, so that no write is acknowledged from one disk. Two voters elect only
+ * together, so a forgotten vote does no harm there.
+ */
 const MIN_VOTERS = 2;
 
 /** Serves one region, also on a follower. It only names the voter to demote (`next`); the caller demotes it. */

@@ -1,6 +1,7 @@
 /**
- * The file `raft/reserve` holds space for the time when the disk is full: `raft-reserve` bytes for log entries, and what the next snapshot needs.
- * Its content means nothing, so it needs no care in a crash. It changes in the thread pool, one step at a time, and no start waits for it.
+ * The file `raft/reserve` holds space for the time when the disk is full: `raft-reserve` bytes for log entries, and
+ * what the next snapshot needs. Its content means nothing, so it needs no care in a crash. It changes in the thread
+ * pool, one step at a time, and no start waits for it.
  */
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -33,7 +34,10 @@ export interface ReserveDeps {
   warn(text: string): void;
 }
 
-/** Resolves with the free bytes of the file system that has `directory`, or Infinity if it reports no size, as some of FUSE do. */
+/**
+ * Resolves with the free bytes of the file system that has `directory`, or Infinity if it reports no size, as some of
+ * FUSE do.
+ */
 export async function freeBytesOf(directory: string): Promise<number> {
   const { blocks, bavail, bsize } = await statfs(directory);
   return blocks === 0 ? Infinity : bavail * bsize;
@@ -46,7 +50,10 @@ export class DiskReserve implements DiskSpace {
   snapshotBytes = 0;
   private readonly deps: ReserveDeps;
   private freeBytes = Infinity;
-  /** True if space is low, and the system's number has shown that. Then the cause is no quota, and that number can also show the end. */
+  /**
+   * True if space is low, and the system's number has shown that. Then the cause is no quota, and that number can also
+   * show the end.
+   */
   private isShortageReported = false;
   private spentBytes = 0;
   private lastStep: Promise<void> = Promise.resolve();
@@ -116,7 +123,10 @@ export class DiskReserve implements DiskSpace {
     return this.isLoanReady;
   }
 
-  /** Makes room for a snapshot of another node, and runs `write`. Rejects with its error, or at once if `bytes` cannot fit. */
+  /**
+   * Makes room for a snapshot of another node, and runs `write`. Rejects with its error, or at once if `bytes` cannot
+   * fit.
+   */
   async receive(bytes: number, write: () => Promise<void>): Promise<void> {
     if (this.isLow && this.isLent) throw new Error('its disk is full, and it saves a snapshot of its own');
     if (this.isLow && bytes > this.freeBytes + this.reservedBytes) throw new Error('its disk is too full');

@@ -1,7 +1,8 @@
 /**
  * The first start with `raft-join`: asks a member for the facts of its group, then asks the leader to add this node.
  *
- * A crash before the identity is stored leaves a learner that never answers. The next attempt from the same address replaces it.
+ * A crash before the identity is stored leaves a learner that never answers. The next attempt from the same address
+ * replaces it.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -26,7 +27,10 @@ const PASSING_ERRORS = /^-(LOADING|CLUSTERDOWN|TRYAGAIN|BUSY) /;
 /** Thrown when the node cannot start. The message is a line for the log. */
 export class RaftStartError extends Error {}
 
-/** Joins the group, and retries for up to TIMEOUT_MS. `check` must throw RaftStartError if this node does not fit the group. */
+/**
+ * Joins the group, and retries for up to TIMEOUT_MS. `check` must throw RaftStartError if this node does not fit the
+ * group.
+ */
 export async function joinGroup(
   host: Host,
   settings: SettingsStore,
@@ -59,7 +63,10 @@ export async function joinGroup(
   }
 }
 
-/** Asks the member at `raft-join` for an invitation, and authenticates as a replica does. `seen` is this node's address on that connection. */
+/**
+ * Asks the member at `raft-join` for an invitation, and authenticates as a replica does. `seen` is this node's address
+ * on that connection.
+ */
 async function askMember(host: Host, settings: SettingsStore): Promise<Invitation & { seen: string }> {
   const member = splitAddress(settings.text('raft-join'))!;
   const link = new RespLink({ host, settings }, member.host, member.port, ANSWER_MS);

@@ -157,7 +157,10 @@ export class GroupRequests {
     return finished((done) => first.addMember(call.node, call.address, done));
   }
 
-  /** Adds a learner, and removes its former selves. The addition commits under the old voters, so no voter goes without their majority. */
+  /**
+   * Adds a learner, and removes its former selves. The addition commits under the old voters, so no voter goes without
+   * their majority.
+   */
   private async add(node: NodeId, address: NodeAddress, peers: readonly string[], seen?: string): Promise<void> {
     const { first, thread } = this;
     const isPresent = (id: NodeId) => id === thread.id || thread.network.links.isLinked(id);

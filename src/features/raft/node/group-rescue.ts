@@ -1,4 +1,7 @@
-/** `raft-rescue`: one survivor of a group becomes a new group. The new id keeps the old members away, should they come back. */
+/**
+ * `raft-rescue`: one survivor of a group becomes a new group. The new id keeps the old members away, should they come
+ * back.
+ */
 import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { systemFiles } from '../../../env/files.ts';
@@ -13,7 +16,10 @@ import { RaftStartError } from './group-join.ts';
 import { NodeStores } from './node-stores.ts';
 import { ownAddress } from './own-address.ts';
 
-/** Carries out `raft-rescue`, and returns the identity that counts now. The setting may stay: it names the old group, so it works only once. */
+/**
+ * Carries out `raft-rescue`, and returns the identity that counts now. The setting may stay: it names the old group, so
+ * it works only once.
+ */
 export async function rescueIfWanted(
   directory: string,
   identity: NodeIdentity,
@@ -38,7 +44,9 @@ export async function rescueIfWanted(
   return rescued;
 }
 
-/** Reads the end of the log. `splits` has the index of each split after the snapshot, by the number of the new region. */
+/**
+ * Reads the end of the log. `splits` has the index of each split after the snapshot, by the number of the new region.
+ */
 function readLog(
   store: RegionStore,
 ): Pick<RaftLog, 'lastIndex' | 'lastTerm' | 'members'> & { splits: Map<number, number> } {

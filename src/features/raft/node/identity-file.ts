@@ -19,7 +19,9 @@ export class IdentityFile {
     this.stored = thread.data.identity;
   }
 
-  /** Returns true if the change is on stable storage. Otherwise the error is logged, and the caller tries again later. */
+  /**
+   * Returns true if the change is on stable storage. Otherwise the error is logged, and the caller tries again later.
+   */
   change(fields: Partial<NodeIdentity>): boolean {
     const { thread } = this;
     if (thread.nowMs() < this.retryAtMs || thread.directoryLoss !== null) return false;

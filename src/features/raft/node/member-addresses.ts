@@ -1,4 +1,7 @@
-/** Finds out the address of this member, and where the others are if their addresses have changed. The handshake proves the id at each place. */
+/**
+ * Finds out the address of this member, and where the others are if their addresses have changed. The handshake proves
+ * the id at each place.
+ */
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { memberOf } from '../core/members.ts';
@@ -27,8 +30,8 @@ export class MemberAddresses {
   }
 
   /**
-   * True while this node knows no address at which the other members reach it. Its own links let it vote and follow. But it must not lead,
-   * because the others could pass no command on to it.
+   * True while this node knows no address at which the other members reach it. Its own links let it vote and follow.
+   * But it must not lead, because the others could pass no command on to it.
    */
   get isUnknown(): boolean {
     const { settings, regions } = this.thread;

@@ -81,7 +81,10 @@ export class NodeNetwork {
     };
   }
 
-  /** Repeats the last heartbeats during long work. That is always safe, and keeps the other side from an election or from stepping down. */
+  /**
+   * Repeats the last heartbeats during long work. That is always safe, and keeps the other side from an election or
+   * from stepping down.
+   */
   repeatHeartbeats(): void {
     const { nowMs, timing, regions } = this.thread;
     if (nowMs() < this.repeatAtMs) return;
@@ -94,12 +97,18 @@ export class NodeNetwork {
     }
   }
 
-  /** True while the node is stuck, is shutting down, or has no address for the others. It still stores log entries and votes for others. */
+  /**
+   * True while the node is stuck, is shutting down, or has no address for the others. It still stores log entries and
+   * votes for others.
+   */
   private get mustNotLead(): boolean {
     return this.thread.isStuck || this.thread.regions.isRetiring || this.thread.addresses.isUnknown;
   }
 
-  /** Sends a message unless it is held back. A stuck leader cannot hand over, as that needs the latches, so it falls silent and is replaced. */
+  /**
+   * Sends a message unless it is held back. A stuck leader cannot hand over, as that needs the latches, so it falls
+   * silent and is replaced.
+   */
   private send(region: number, message: Message): void {
     const { kind } = message;
     const isHeldBack =

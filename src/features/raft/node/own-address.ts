@@ -20,7 +20,10 @@ export function listenOptions(settings: SettingsStore, port: number): ListenOpti
   return { bind: settings.text('bind').split(' '), port, backlog: settings.number('tcp-backlog'), keepAliveSeconds: 0 };
 }
 
-/** Returns the address to announce. `seen` is this node's address on a connection with a member; it counts unless the settings say otherwise. */
+/**
+ * Returns the address to announce. `seen` is this node's address on a connection with a member; it counts unless the
+ * settings say otherwise.
+ */
 export function ownAddress(settings: SettingsStore, seen = '127.0.0.1'): NodeAddress {
   const bound = settings
     .text('bind')
@@ -40,7 +43,10 @@ export function listedPeers(settings: SettingsStore): { host: string; port: numb
   return splitPeers(settings.text('raft-peers'), ownAddress(settings).port).filter((peer) => peer !== null);
 }
 
-/** Returns the address to announce if `entry` of `raft-peers` leads to this node. A name stays a name, so it outlives the IP address. */
+/**
+ * Returns the address to announce if `entry` of `raft-peers` leads to this node. A name stays a name, so it outlives
+ * the IP address.
+ */
 export function addressAsPeer(settings: SettingsStore, entry: { host: string; port: number }): NodeAddress {
   return { ...ownAddress(settings), host: settings.text('cluster-announce-ip') || entry.host, port: entry.port };
 }

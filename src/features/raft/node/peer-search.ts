@@ -1,4 +1,7 @@
-/** The first start with `raft-peers`: asks all peers in rounds, and carries out what `Founding` decides. It waits for as long as it takes. */
+/**
+ * The first start with `raft-peers`: asks all peers in rounds, and carries out what `Founding` decides. It waits for as
+ * long as it takes.
+ */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host } from '../../../env/host.ts';
 import { pause } from '../../../env/pauses.ts';

@@ -15,7 +15,9 @@ import { UserChanges } from '../users/user-changes.ts';
 import type { RaftNode } from './raft-node.ts';
 import { prepareRaft } from './raft-start.ts';
 
-/** Finds out who this member is, which decides how the shared memory is made. Ends the server if it cannot be a member. */
+/**
+ * Finds out who this member is, which decides how the shared memory is made. Ends the server if it cannot be a member.
+ */
 export async function startRaft(given: LoadedSettings, host: Host): Promise<MainStart> {
   const { loaded, raft } = await prepareRaft(given, host);
   return {

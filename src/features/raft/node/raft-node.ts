@@ -38,7 +38,10 @@ export class RaftNode {
     this.founds = founds;
   }
 
-  /** Starts the Raft thread, and waits until its regions are open. The workers must be running, and have loaded the data of a founder. */
+  /**
+   * Starts the Raft thread, and waits until its regions are open. The workers must be running, and have loaded the data
+   * of a founder.
+   */
   async start(acceptor: Acceptor, users: UserChanges): Promise<void> {
     const { memory, settings, startup, supervisor } = acceptor;
     const { directory } = this;
@@ -70,7 +73,10 @@ export class RaftNode {
     this.isOpen = true;
   }
 
-  /** Makes the disk count as failed if the directory was removed or replaced. Writes to the open logs would still succeed. */
+  /**
+   * Makes the disk count as failed if the directory was removed or replaced. Writes to the open logs would still
+   * succeed.
+   */
   checkDirectory(claims: Claims): void {
     if (!this.isOpen || this.hasLostDirectory) return;
     const { directory } = this;

@@ -130,7 +130,9 @@ async function findAmongPeers(
   return new RaftNode(directory, identity, null);
 }
 
-/** Restricts the identity file to its owner. It has the secret of the group, and earlier versions let everybody read it. */
+/**
+ * Restricts the identity file to its owner. It has the secret of the group, and earlier versions let everybody read it.
+ */
 function protectIdentity(path: string, log: (text: string) => void): void {
   try {
     if ((statSync(path).mode & constants.S_IROTH) !== 0) chmodSync(path, OWNER_ONLY);
@@ -203,7 +205,10 @@ function fixedSettings({ shards, databases, rules = '' }: GroupFacts) {
   ] as const;
 }
 
-/** Throws RaftStartError if a setting disagrees with the group. Settings that are left at their defaults follow the group. */
+/**
+ * Throws RaftStartError if a setting disagrees with the group. Settings that are left at their defaults follow the
+ * group.
+ */
 function checkFit({ values }: LoadedSettings, group: GroupFacts): void {
   for (const [name, fixed] of fixedSettings(group)) {
     const value = values.get(name);

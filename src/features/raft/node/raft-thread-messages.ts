@@ -11,7 +11,10 @@ export interface RaftThreadData {
   readonly ports: RegionTasks['ports'];
   readonly directory: string;
   readonly identity: NodeIdentity;
-  /** If it is not null, the thread creates a new group with the keys of the RDB file `data`, and then stores the identity. */
+  /**
+   * If it is not null, the thread creates a new group with the keys of the RDB file `data`, and then stores the
+   * identity.
+   */
   readonly founding: { readonly members: Members; readonly data: string | null } | null;
   /** The committed users that this node has stored. */
   readonly users: GroupUsers | undefined;

@@ -38,10 +38,15 @@ const MAX_HEARTBEAT_MS = 100;
 /** Leases hold while no clock is faster or slower by more than this share. chrony slews by 8.3 % at most. */
 const CLOCK_DRIFT = 0.1;
 const UPKEEP_MS = 100;
-/** An election would undo a script's writes, so a script may run this long. Nothing else ends an endless script that has written. */
+/**
+ * An election would undo a script's writes, so a script may run this long. Nothing else ends an endless script that has
+ * written.
+ */
 const MAX_SCRIPT_MS = 60_000;
 
-/** Connects the regions to the node's stores, network and data, ticks them, and answers the requests of the acceptor. */
+/**
+ * Connects the regions to the node's stores, network and data, ticks them, and answers the requests of the acceptor.
+ */
 export class RaftThread implements RegionHost {
   readonly id: NodeId;
   readonly shardCount: number;
@@ -164,7 +169,10 @@ export class RaftThread implements RegionHost {
     this.ticks = setInterval(() => this.tick(), this.timing.heartbeatMs / TICKS_PER_HEARTBEAT);
   }
 
-  /** Follows the setting. A leader of the first version takes the timeout of the founding for granted, so that one counts while there may be such a leader. */
+  /**
+   * Follows the setting. A leader of the first version takes the timeout of the founding for granted, so that one
+   * counts while there may be such a leader.
+   */
   private followTimeout(): void {
     const { timing, settings } = this;
     const { heartbeatMs } = timing;
@@ -179,7 +187,10 @@ export class RaftThread implements RegionHost {
     this.stores.seal();
   }
 
-  /** Ticks the regions. After a stall of this thread it skips one tick, because the messages that wait may prevent an election. */
+  /**
+   * Ticks the regions. After a stall of this thread it skips one tick, because the messages that wait may prevent an
+   * election.
+   */
   private tick(): void {
     const nowMs = this.nowMs();
     this.skipsTick = !this.skipsTick && nowMs - this.tickedAtMs > this.timing.electionMs / 2;

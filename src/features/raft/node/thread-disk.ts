@@ -1,6 +1,6 @@
 /**
- * The disk of the Raft thread. Short writes and fast syncs run on the thread, because the thread pool would double their time. All else
- * runs in the pool, so that heartbeats go on. If the disk becomes slow, it blocks the thread once.
+ * The disk of the Raft thread. Short writes and fast syncs run on the thread, because the thread pool would double
+ * their time. All else runs in the pool, so that heartbeats go on. If the disk becomes slow, it blocks the thread once.
  */
 import fs from 'node:fs';
 import { promisify } from 'node:util';
@@ -15,7 +15,10 @@ const SLOW_SYNC_MS = 50;
 const SHORT_WRITE_BYTES = 2 ** 20;
 const MAX_WRITE_BYTES = 2 ** 26;
 
-/** Removes a file, and closes it in the background. The system frees its blocks at the last close, which takes long for a large file. */
+/**
+ * Removes a file, and closes it in the background. The system frees its blocks at the last close, which takes long for
+ * a large file.
+ */
 function removeInBackground(path: string): void {
   let fd = -1;
   if (process.platform !== 'win32') errorOf(() => (fd = fs.openSync(path, 'r')));

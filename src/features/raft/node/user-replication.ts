@@ -1,4 +1,7 @@
-/** The users of the group on the Raft thread: it brings new lists to the leader, and committed ones to the acceptor (../users/README.md). */
+/**
+ * The users of the group on the Raft thread: it brings new lists to the leader, and committed ones to the acceptor
+ * (../users/README.md).
+ */
 import { pause } from '../../../env/pauses.ts';
 import type { GroupUsers, Members } from '../core/raft-types.ts';
 import { allUnderstand } from '../group-version.ts';
@@ -47,8 +50,8 @@ export class UserReplication {
   }
 
   /**
-   * Returns the leader's members with users, or the same object if they need none. The first users are those of the leader's configuration.
-   * After a rescue, the log may have older users than this node has got when it joined.
+   * Returns the leader's members with users, or the same object if they need none. The first users are those of the
+   * leader's configuration. After a rescue, the log may have older users than this node has got when it joined.
    */
   completed(members: Members): Members {
     if (!allUnderstand(members, VERSION_WITH_USERS)) return members;
@@ -100,7 +103,10 @@ export class UserReplication {
     await this.thread.requests.until(() => this.applied >= revision, 1);
   }
 
-  /** Gives the connected members an election timeout to put a committed revision in force, so that the client's next connection finds it anywhere. */
+  /**
+   * Gives the connected members an election timeout to put a committed revision in force, so that the client's next
+   * connection finds it anywhere.
+   */
   private async untilInForce(revision: number): Promise<void> {
     const { network, regions, timing } = this.thread;
     const linked = regions.all[0].status.members.nodes.filter(({ id }) => network.links.isLinked(id));

@@ -1,4 +1,6 @@
-/** Raises the version of the group at its leader, and keeps older programs away once it is raised (../group-version.ts). */
+/**
+ * Raises the version of the group at its leader, and keeps older programs away once it is raised (../group-version.ts).
+ */
 import type { Members, NodeId } from '../core/raft-types.ts';
 import { FIRST_VERSION, OWN_VERSION, versionOf } from '../group-version.ts';
 import type { RaftThread } from './raft-thread.ts';
@@ -47,7 +49,10 @@ export class VersionKeeper {
     first.amendMembers((members) => this.raised(members), first.reportFailure('raise the version'));
   }
 
-  /** Returns the members with the highest version that all have announced and with what that version adds, or the same object if they have both. */
+  /**
+   * Returns the members with the highest version that all have announced and with what that version adds, or the same
+   * object if they have both.
+   */
   private raised(members: Members): Members {
     const version = Math.min(OWN_VERSION, ...members.nodes.map(({ id }) => this.announcedBy(id)));
     return this.thread.users.completed(version > versionOf(members) ? { ...members, version } : members);

@@ -1,6 +1,7 @@
 /**
- * The ports of a node that has no group yet. The server cannot start before it knows the shards and the hash key of its group. Until then this
- * file answers the peers and the health checks, so that no supervisor takes the wait for a hang. It shows no secret, and asks for no password.
+ * The ports of a node that has no group yet. The server cannot start before it knows the shards and the hash key of its
+ * group. Until then this file answers the peers and the health checks, so that no supervisor takes the wait for a hang.
+ * It shows no secret, and asks for no password.
  */
 import { createServer } from 'node:http';
 import type { Server, Socket } from 'node:net';
@@ -65,7 +66,10 @@ function socketFile(settings: SettingsStore): SocketFile {
   return { path, mode: settings.number('unixsocketperm'), group: settings.path('unixsocketgroup') };
 }
 
-/** Listens on the ports and the Unix socket of the settings. Returns the function that closes them and all their connections. */
+/**
+ * Listens on the ports and the Unix socket of the settings. Returns the function that closes them and all their
+ * connections.
+ */
 export async function openWaitingPorts(
   settings: SettingsStore,
   founding: Founding,

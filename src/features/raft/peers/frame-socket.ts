@@ -1,8 +1,8 @@
 /**
  * A connection between members: frames of a length, a type and a body.
  *
- * Each side pings when it has nothing to send, and closes the connection when the other is silent. TCP alone would take minutes to
- * give up, and its growing pauses would delay the first messages after a partition.
+ * Each side pings when it has nothing to send, and closes the connection when the other is silent. TCP alone would take
+ * minutes to give up, and its growing pauses would delay the first messages after a partition.
  */
 
 import type { Socket } from 'node:net';
@@ -18,7 +18,9 @@ const CHECK_MS = 250;
 
 type OnFrame = (type: number, body: Buffer) => void;
 
-/** Sends and receives frames on a socket. Callers take frames one by one with `next`, or all further ones with `follow`. */
+/**
+ * Sends and receives frames on a socket. Callers take frames one by one with `next`, or all further ones with `follow`.
+ */
 export class FrameSocket {
   readonly socket: Socket;
   /** Resolves with the reason when the connection closes. */

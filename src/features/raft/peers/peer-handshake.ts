@@ -3,7 +3,8 @@
  *
  *   caller: hello with a nonce ─► callee: a nonce ─► caller: proof ─► callee: proof
  *
- * Each side sends `maxVersion` with its nonce (../group-version.ts). Programs of the first version do not send it, and ignore it.
+ * Each side sends `maxVersion` with its nonce (../group-version.ts). Programs of the first version do not send it, and
+ * ignore it.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { randomHex } from '../../../env/random.ts';
@@ -12,7 +13,10 @@ import { FIRST_VERSION, OWN_VERSION } from '../group-version.ts';
 import type { GroupFacts } from '../store/node-identity.ts';
 import type { FrameSocket } from './frame-socket.ts';
 
-/** The version of the handshake itself. Every program refuses another one, so it does not follow the version of the group. */
+/**
+ * The version of the handshake itself. Every program refuses another one, so it does not follow the version of the
+ * group.
+ */
 const VERSION = 1;
 const NONCE_BYTES = 16;
 

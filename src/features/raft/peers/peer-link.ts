@@ -1,8 +1,8 @@
 /**
  * Raft's messages of all regions between two nodes, in both directions.
  *
- * Log entries keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other messages overtake them,
- * so a log entry of a gigabyte causes no election.
+ * Log entries keep their order. If they are long or the network is slow, they wait here and leave in pieces. All other
+ * messages overtake them, so a log entry of a gigabyte causes no election.
  */
 import Denque from 'denque';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
@@ -88,7 +88,8 @@ export class PeerLink {
       waiting.push(frame);
       this.waitingBytes += frame.bytes;
     }
-    // Sending waits for the end of this turn: a full socket would hold back the heartbeats between slices (src/features/raft/long-work.ts).
+    // Sending waits for the end of this turn: a full socket would hold back the heartbeats between slices
+    // (src/features/raft/long-work.ts).
     if (wasIdle) setImmediate(() => this.sendWaiting());
   }
 

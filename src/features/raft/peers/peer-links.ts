@@ -1,6 +1,6 @@
 /**
- * Keeps a link to every other member. Either side may open it, so a node can answer a leader that it does not know yet, and a node with a new
- * address finds its group. Messages for a node without a link are dropped.
+ * Keeps a link to every other member. Either side may open it, so a node can answer a leader that it does not know yet,
+ * and a node with a new address finds its group. Messages for a node without a link are dropped.
  */
 import type { Member, Members, Message, NodeId } from '../core/raft-types.ts';
 import type { FrameSocket } from './frame-socket.ts';
@@ -56,7 +56,10 @@ export class PeerLinks {
     return links.flatMap(({ frames }) => frames.socket.localAddress ?? []);
   }
 
-  /** Dials the members that have no link at other places than their addresses. Most places have another node, so failures are not logged. */
+  /**
+   * Dials the members that have no link at other places than their addresses. Most places have another node, so
+   * failures are not logged.
+   */
   search(placesOf: (member: Member) => Place[]): void {
     for (const member of this.addresses.values()) {
       const { id } = member;

@@ -5,7 +5,10 @@ import type { Member } from '../core/raft-types.ts';
 import { FrameSocket } from './frame-socket.ts';
 import { answerGreeting, type Credentials, greet, type Hello, type Purpose } from './peer-handshake.ts';
 
-/** Limits the unfinished handshakes, which use file descriptors. The oldest is closed first, so strangers cannot keep a member out by waiting. */
+/**
+ * Limits the unfinished handshakes, which use file descriptors. The oldest is closed first, so strangers cannot keep a
+ * member out by waiting.
+ */
 const MAX_STRANGERS = 64;
 const MAX_STRANGER_BYTES = 32 * 1024;
 const MIN_LINK_TIMEOUT_MS = 1250;
@@ -14,7 +17,9 @@ const LONG_TIMEOUT_MS = 10_000;
 
 export type Callee = Pick<Member, 'id' | 'host' | 'raftPort'>;
 
-/** Dials and accepts connections with this node's credentials, and hands out only those whose handshake has succeeded. */
+/**
+ * Dials and accepts connections with this node's credentials, and hands out only those whose handshake has succeeded.
+ */
 export class PeerPort {
   /** The transport for new connections. */
   transport: Transport;
@@ -43,7 +48,9 @@ export class PeerPort {
     return frames;
   }
 
-  /** Runs the handshake on an incoming socket, and calls `use` if the other side proves that it belongs to the group. */
+  /**
+   * Runs the handshake on an incoming socket, and calls `use` if the other side proves that it belongs to the group.
+   */
   accept(socket: Socket, use: (frames: FrameSocket, hello: Hello) => void): void {
     const { strangers } = this;
     const [oldest] = strangers;

@@ -12,7 +12,10 @@ import { Crc64 } from '../../../storage/types/encodings/crc64.ts';
 import type { SnapshotOffer } from '../core/raft-types.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
 
-/** The max number of unconfirmed pieces. This bounds the receiver's memory, and the queues in the network that heartbeats share. */
+/**
+ * The max number of unconfirmed pieces. This bounds the receiver's memory, and the queues in the network that
+ * heartbeats share.
+ */
 const WINDOW = 16;
 /** One sync of the whole file would hold up the syncs of the logs. */
 const SYNC_EVERY_PIECES = 64;
@@ -24,7 +27,10 @@ export interface SnapshotNotice {
   readonly bytes: number;
 }
 
-/** Yields the pieces of an RDB file, then throws DamageError if it is damaged: the receiver would drop its own files for one that it cannot load. */
+/**
+ * Yields the pieces of an RDB file, then throws DamageError if it is damaged: the receiver would drop its own files for
+ * one that it cannot load.
+ */
 async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncGenerator<Buffer> {
   const crc = new Crc64();
   let end = Buffer.alloc(0);
@@ -38,7 +44,9 @@ async function* checkedPieces(file: AsyncIterable<Buffer>, path: string): AsyncG
   if (!fits || end.length < RDB_SUM_BYTES) throw new DamageError(path, 0, 'the checksum is wrong', 'Check the disk.');
 }
 
-/** Sends the snapshot at `path`. It opens the file before it returns, so the file may be removed during the transfer. */
+/**
+ * Sends the snapshot at `path`. It opens the file before it returns, so the file may be removed during the transfer.
+ */
 export async function sendSnapshot(
   dial: () => Promise<FrameSocket>,
   region: number,

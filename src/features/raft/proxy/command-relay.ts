@@ -1,4 +1,7 @@
-/** Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED. See README.md. */
+/**
+ * Sees each command before the dispatcher does, and decides: it runs here, waits, goes to the leader, or gets MOVED.
+ * See README.md.
+ */
 
 import { withHandlers } from '../../../engine/api/command.ts';
 import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
@@ -34,7 +37,10 @@ const RETRY_MS = 50;
 const POLL_MS = 1;
 const PIPELINE_FAILS_MS = 20;
 
-/** The Relay of one worker. It keeps a RelayedClient for each client that waits for a leader or has links to other members. */
+/**
+ * The Relay of one worker. It keeps a RelayedClient for each client that waits for a leader or has links to other
+ * members.
+ */
 export class CommandRelay implements Relay {
   private readonly worker: WorkerThread;
   private readonly raft: RaftWords;
@@ -93,7 +99,10 @@ export class CommandRelay implements Relay {
     return outcome;
   }
 
-  /** Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave this node. */
+  /**
+   * Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave
+   * this node.
+   */
   retry(session: Session, command: CommandInfo, args: Args): Verdict {
     if (this.routes[command.id] === ROUTE.local) return this.refuse(session, command, ONLY_AT_LEADER);
     return this.clientOf(session).park(args, POLL_MS);
@@ -201,14 +210,20 @@ export class CommandRelay implements Relay {
     return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
   }
 
-  /** Returns true during an election. SYNC and PSYNC also wait while this node begins or stops to lead, because they need its data. */
+  /**
+   * Returns true during an election. SYNC and PSYNC also wait while this node begins or stops to lead, because they
+   * need its data.
+   */
   private lacksLeader({ fullName }: CommandInfo): boolean {
     const { raft } = this;
     const isChanging = this.leaderId(0) === ownId(raft) && raft.regions[0].mode !== MODE.leading;
     return (isChanging && fullName.endsWith('sync')) || openRegions(raft).some(({ number }) => !this.hasLeader(number));
   }
 
-  /** Returns true if this node's commit indexes cover the connection's writes. Those of a follower lag, and those of a new region begin at 0. */
+  /**
+   * Returns true if this node's commit indexes cover the connection's writes. Those of a follower lag, and those of a
+   * new region begin at 0.
+   */
   private knowsCommits(session: Session, client: RelayedClient): boolean {
     const wroteOnlyHere = !raftClient(session).hasUsedOtherNode && raftClient(session).linkState === LINK_STATE.none;
     const sinceMs = wroteOnlyHere ? -Infinity : client.waitsSinceMs || Infinity;
@@ -217,7 +232,10 @@ export class CommandRelay implements Relay {
     );
   }
 
-  /** Runs a subscribe command. After its reply the client must get every message, so the reply waits for the other members. */
+  /**
+   * Runs a subscribe command. After its reply the client must get every message, so the reply waits for the other
+   * members.
+   */
   private subscribe(session: Session, command: CommandInfo, args: Args): Verdict {
     const { reply, dispatcher } = this.worker;
     const start = reply.pos;
@@ -310,7 +328,10 @@ export class CommandRelay implements Relay {
     return dispatcher.replies.refuse(session, isBare ? null : command, error, reply.pos);
   }
 
-  /** Answers a link with NOTLEADER. A link is never passed on, so there are no chains or loops. Its node finds the leader. */
+  /**
+   * Answers a link with NOTLEADER. A link is never passed on, so there are no chains or loops. Its node finds the
+   * leader.
+   */
   private refuseLink(session: Session): Verdict {
     raftClient(session).linkState = LINK_STATE.refused;
     this.worker.reply.error(notLeaderError(raftClient(session).linkNonce));

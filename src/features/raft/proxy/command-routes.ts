@@ -1,4 +1,7 @@
-/** Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG, SHUTDOWN, ACL, INFO … */
+/**
+ * Which member runs a command. Commands that are not named here and use no data run at the client's node: CONFIG,
+ * SHUTDOWN, ACL, INFO …
+ */
 
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';

@@ -45,8 +45,9 @@ export class GroupChanges {
   }
 
   /**
-   * Schedules `+switch-master` for a new leader. It comes one election timeout late, and only to connections from before the change. Clients that
-   * waited for the election have found the leader by then. ioredis gives up for good if it gets the message while it asks for the master.
+   * Schedules `+switch-master` for a new leader. It comes one election timeout late, and only to connections from
+   * before the change. Clients that waited for the election have found the leader by then. ioredis gives up for good if
+   * it gets the message while it asks for the master.
    */
   private recordMaster(): void {
     const { host, settings, server } = this.worker;

@@ -1,9 +1,12 @@
 /**
  * Brings the requests of one client to the leader, and the replies back, over changes of leader.
  *
- * Invariant 1: a request that may write is sent again only if the member has said that it did not run it (rule "a write is passed on once").
- * Invariant 2: each request gets exactly one reply, in order. No request is sent again after a later write may have run.
- * Invariant 3: the state of the session does not change while there are requests, because local commands wait for their end.
+ * Invariant 1: a request that may write is sent again only if the member has said that it did not run it
+ *              (rule "a write is passed on once").
+ * Invariant 2: each request gets exactly one reply, in order. No request is sent again after a later write may have
+ *              run.
+ * Invariant 3: the state of the session does not change while there are requests, because local commands wait for their
+ *              end.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
@@ -27,7 +30,9 @@ const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 const RETRY_MS = 25;
 /** A former leader has at least this time for its last replies. */
 const MIN_GRACE_MS = 1000;
-/** What remains of that time once Raft has lost its own connection to that member: for replies that are on their way. */
+/**
+ * What remains of that time once Raft has lost its own connection to that member: for replies that are on their way.
+ */
 const UNREACHABLE_GRACE_MS = 100;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -45,7 +50,10 @@ export class LeaderRequests implements LinkEvents {
   snapshot: Held = 'none';
   /** True if a local command has run since the link got the state. */
   mayHaveChanged = false;
-  /** Describes the first request if it is a transaction: how many commands the client has seen QUEUED already, and the database that it selects. */
+  /**
+   * Describes the first request if it is a transaction: how many commands the client has seen QUEUED already, and the
+   * database that it selects.
+   */
   transaction: { readonly commands: number; readonly db: number } | null = null;
   /** True if the last request is the step has-snapshot. */
   asksForSnapshot = false;
@@ -60,7 +68,10 @@ export class LeaderRequests implements LinkEvents {
   private queuedReplies = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
-  /** Three uptimes in ms: since when requests find no leader, since when a former leader is silent, and when the next link may open. */
+  /**
+   * Three uptimes in ms: since when requests find no leader, since when a former leader is silent, and when the next
+   * link may open.
+   */
   private stalledMs = NEVER;
   private silentMs = NEVER;
   private retryMs = 0;
@@ -117,7 +128,10 @@ export class LeaderRequests implements LinkEvents {
     });
   }
 
-  /** Ends the link to a former leader after a grace period. One that is alive says what it has run; one that is frozen or cut off stays silent. */
+  /**
+   * Ends the link to a former leader after a grace period. One that is alive says what it has run; one that is frozen
+   * or cut off stays silent.
+   */
   private leaveFormer(leader: Member | null): void {
     if (this.queue.sent === 0) return this.ended(BROKEN);
     const { settings, server } = this.worker;

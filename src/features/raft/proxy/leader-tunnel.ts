@@ -1,7 +1,8 @@
 /**
  * Brings the replication stream of the leader to a client of this node: a replica, or a program that makes a backup.
  *
- * Invariant: a tunnel has one link. When that ends, the client is closed, and its next PSYNC decides whether it can continue.
+ * Invariant: a tunnel has one link. When that ends, the client is closed, and its next PSYNC decides whether it can
+ * continue.
  */
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -12,7 +13,10 @@ import { isReachable, leaderOf } from '../group-view.ts';
 import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
 
-/** With more unsent output the link is not read. So a slow replica stays behind in the leader's backlog, where its limits apply. */
+/**
+ * With more unsent output the link is not read. So a slow replica stays behind in the leader's backlog, where its
+ * limits apply.
+ */
 const OUTPUT_PAUSE_BYTES = 256 * 1024;
 const MAX_UNSENT_REQUEST_BYTES = 64 * 1024;
 const EMPTY_LINE = Buffer.from('\n');
@@ -27,7 +31,10 @@ export class LeaderTunnel implements StreamTunnel, LinkEvents {
   private readonly link: MemberLink;
   /** The commands that have not been sent. */
   private readonly commands: (readonly string[])[];
-  /** In `ready` the client's earlier replies have to leave. In `answered` it has got more than empty lines, so an error line would not fit. */
+  /**
+   * In `ready` the client's earlier replies have to leave. In `answered` it has got more than empty lines, so an error
+   * line would not fit.
+   */
   private phase: 'connecting' | 'ready' | 'asking' | 'answered' | 'ended' = 'connecting';
 
   constructor(worker: WorkerThread, session: Session, leader: Member, commands: readonly (readonly string[])[]) {
@@ -50,7 +57,10 @@ export class LeaderTunnel implements StreamTunnel, LinkEvents {
     else if (this.phase === 'ready' && unsentBytes === 0) this.askNext();
   }
 
-  /** Ends the tunnel to a former leader that is frozen or cut off. One that is alive closes the link itself, or completes a backup. */
+  /**
+   * Ends the tunnel to a former leader that is frozen or cut off. One that is alive closes the link itself, or
+   * completes a backup.
+   */
   check(): void {
     const raft = this.session.server.features.raft!;
     const { id } = this.link.member;

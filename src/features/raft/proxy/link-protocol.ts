@@ -1,5 +1,6 @@
 /**
- * What a link carries besides the commands of its client. Steps are not in the command table: only members can use them.
+ * What a link carries besides the commands of its client. Steps are not in the command table: only members can use
+ * them.
  *
  *   SKEIN-RELAY challenge            +<nonce>
  *   SKEIN-RELAY adopt proof state    +OK, or why not. Comes again when the state has changed.
@@ -70,7 +71,10 @@ export function stateOf(session: Session): LinkedState {
   };
 }
 
-/** Returns the error that says that this command and all later ones of the link have not run. A script cannot forge it without the nonce. */
+/**
+ * Returns the error that says that this command and all later ones of the link have not run. A script cannot forge it
+ * without the nonce.
+ */
 export function notLeaderError(nonce: string): string {
   return `NOTLEADER ${nonce}`;
 }

@@ -28,7 +28,10 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
   else if (step === 'caching' && session.tracking !== null) session.tracking.caching = args.text(2) === 'yes';
 }
 
-/** Sets the rights for the link's scripts. `text` has the client's rights at its own node, and is empty if it may do everything there. */
+/**
+ * Sets the rights for the link's scripts. `text` has the client's rights at its own node, and is empty if it may do
+ * everything there.
+ */
 function takeRights(session: Session, text: string): void {
   const client = raftClient(session);
   if (text === '') client.linkRights = null;
@@ -59,7 +62,10 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
   else reply.error(NO_CAPACITY_FOR_PREFIXES);
 }
 
-/** Returns the error that refuses a client, or null. The client gets no more than it would get if it connected to this node itself. */
+/**
+ * Returns the error that refuses a client, or null. The client gets no more than it would get if it connected to this
+ * node itself.
+ */
 function refusalOf({ server }: Session, state: LinkedState, secret: string): string | null {
   const { users, settings } = server;
   if (settings.flag('protected-mode') && users.isOpen && !isLocal(state))

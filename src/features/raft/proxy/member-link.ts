@@ -86,7 +86,10 @@ export class MemberLink {
     return this.phase === 'closed';
   }
 
-  /** Sends the state if it is new; then the link is not ready until the member has taken it. The link must be ready, and expect no reply. */
+  /**
+   * Sends the state if it is new; then the link is not ready until the member has taken it. The link must be ready, and
+   * expect no reply.
+   */
   update(state: LinkedState): void {
     const text = JSON.stringify(state);
     if (text === this.state) return;
@@ -116,7 +119,10 @@ export class MemberLink {
     return this.socket?.writableLength ?? 0;
   }
 
-  /** Gives all further input to `take` instead of parsing it. The bytes are valid only during the call. The link must expect no reply. */
+  /**
+   * Gives all further input to `take` instead of parsing it. The bytes are valid only during the call. The link must
+   * expect no reply.
+   */
   endParsing(take: (bytes: Buffer) => void): void {
     this.takeRaw = take;
   }

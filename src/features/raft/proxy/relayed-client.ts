@@ -94,7 +94,9 @@ export class RelayedClient implements Relayed {
 
   // ---- waiting
 
-  /** Parks a command. It is dispatched again when requests have ended, when the group has changed, or after `retryMs`. */
+  /**
+   * Parks a command. It is dispatched again when requests have ended, when the group has changed, or after `retryMs`.
+   */
   park(args: Args, retryMs = 0): typeof PARKED {
     this.session.park();
     // A command that is tried again has its own bytes already.
@@ -114,7 +116,9 @@ export class RelayedClient implements Relayed {
     return PARKED;
   }
 
-  /** Goes on with what waits, and ends this object if nothing needs it any more. It must not be called during a batch. */
+  /**
+   * Goes on with what waits, and ends this object if nothing needs it any more. It must not be called during a batch.
+   */
   readonly continue = (): void => {
     const { session, requests, lastWords } = this;
     if (raftClient(session).relayed !== this) return;
@@ -190,7 +194,9 @@ export class RelayedClient implements Relayed {
     requests.schedule();
   }
 
-  /** Writes the steps before a command. They are part of the request, so they reach each leader that gets the command. */
+  /**
+   * Writes the steps before a command. They are part of the request, so they reach each leader that gets the command.
+   */
   private writeSteps(command: CommandInfo): void {
     const { session } = this;
     const { queue } = this.requests;
@@ -217,7 +223,10 @@ export class RelayedClient implements Relayed {
     this.requests.queue.writeWords([STEP, 'rights', this.rights.text]);
   }
 
-  /** Writes all before EXEC, and returns the bits of the request. It is the first one, because MULTI has waited for the others. */
+  /**
+   * Writes all before EXEC, and returns the bits of the request. It is the first one, because MULTI has waited for the
+   * others.
+   */
   private writeTransaction(): number {
     const { session, requests } = this;
     const multi = session.multi!;
@@ -247,7 +256,10 @@ export class RelayedClient implements Relayed {
   }
 }
 
-/** Returns a command's REQUEST bits. A blocking read is not repeated either: XREAD would take `$` for a later entry, and skip those between. */
+/**
+ * Returns a command's REQUEST bits. A blocking read is not repeated either: XREAD would take `$` for a later entry, and
+ * skip those between.
+ */
 function bitsOf({ flagBits, spec }: CommandInfo): number {
   if ((flagBits & FLAG.blocking) !== 0) return REQUEST.writes | REQUEST.blocks;
   return (flagBits & CHANGES) !== 0 || spec.name === 'kill' ? REQUEST.writes : 0;

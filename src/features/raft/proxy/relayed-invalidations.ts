@@ -1,4 +1,7 @@
-/** The leader filters the invalidations of BCAST tracking by its own users. The rights at the client's node must hold for them, too. */
+/**
+ * The leader filters the invalidations of BCAST tracking by its own users. The rights at the client's node must hold
+ * for them, too.
+ */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 

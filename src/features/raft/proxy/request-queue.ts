@@ -1,4 +1,7 @@
-/** The requests of a client that have no reply yet, oldest first. A request is a command with its steps, or a whole transaction. */
+/**
+ * The requests of a client that have no reply yet, oldest first. A request is a command with its steps, or a whole
+ * transaction.
+ */
 import type { Args } from '../../../resp/args.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { InputBuffers } from '../../../server/net/input-buffers.ts';

@@ -1,7 +1,9 @@
 /**
- * Repeats the subscriptions of a client at all other members. So the next leader has them before it takes its first PUBLISH.
+ * Repeats the subscriptions of a client at all other members. So the next leader has them before it takes its first
+ * PUBLISH.
  *
- * Invariant: as on a single server, a subscriber that may have missed messages of a leader is closed when that becomes known.
+ * Invariant: as on a single server, a subscriber that may have missed messages of a leader is closed when that becomes
+ * known.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { frameOf } from '../../../resp/request-frame.ts';

@@ -1,4 +1,7 @@
-/** A log entry in a log segment: a header, its bytes, and zeros up to a multiple of 8. docs/internals/formats.md has the table. */
+/**
+ * A log entry in a log segment: a header, its bytes, and zeros up to a multiple of 8. docs/internals/formats.md has the
+ * table.
+ */
 
 import { crc32 } from 'node:zlib';
 import { ENTRY_KINDS, type LogEntry } from '../core/raft-types.ts';
@@ -76,7 +79,10 @@ export function decodeHeader(bytes: Buffer, at: number, min: number, max: number
   };
 }
 
-/** Returns the log entry `index` at the offset `at`, or null if it is not there or not intact. Its bytes refer to `bytes` and are not copied. */
+/**
+ * Returns the log entry `index` at the offset `at`, or null if it is not there or not intact. Its bytes refer to
+ * `bytes` and are not copied.
+ */
 export function decodeEntry(bytes: Buffer, at: number, index: number, salt: number): LogEntry | null {
   const header = decodeHeader(bytes, at, index, index, salt);
   if (header === null || header.kind >= ENTRY_KINDS.length || at + recordBytes(header.length) > bytes.length)

@@ -1,8 +1,8 @@
 /**
  * Reads the segments of a log at the start, and tells a torn end from damage. It changes nothing.
  *
- * A crash can tear only the log entries of the last write, in any order of their pages. So a bad log entry is damage if a later segment, a log entry of a
- * later write, or a seal follows it.
+ * A crash can tear only the log entries of the last write, in any order of their pages. So a bad log entry is damage if
+ * a later segment, a log entry of a later write, or a seal follows it.
  */
 
 import { closeQuietly, type Files, OPEN, readFully } from '../../../env/files.ts';
@@ -77,8 +77,8 @@ export function scanLog(files: Files, directory: string, salt: number, snapshotI
 }
 
 /**
- * Reads the log entries that a start would apply after the snapshot at `snapshot`, each with its file and the offset of its bytes there. It changes
- * nothing. Throws DamageError.
+ * Reads the log entries that a start would apply after the snapshot at `snapshot`, each with its file and the offset of
+ * its bytes there. It changes nothing. Throws DamageError.
  */
 export function* entriesAfter(
   files: Files,

@@ -1,4 +1,7 @@
-/** The directory of a node, and the file that says who the node is. The file is written as the last step of the first start. */
+/**
+ * The directory of a node, and the file that says who the node is. The file is written as the last step of the first
+ * start.
+ */
 
 import { type Files, OWNER_ONLY, replaceFile } from '../../../env/files.ts';
 import { random32, randomHex } from '../../../env/random.ts';
@@ -22,20 +25,31 @@ export interface GroupFacts {
   readonly hashKey: [number, number];
   /** The election timeout of members that set none, and of all members while the group has its first version. */
   readonly electionMs: number;
-  /** The setting durability-rule. With different rules, the snapshot of one member would lack keys that the log entries of another change. */
+  /**
+   * The setting durability-rule. With different rules, the snapshot of one member would lack keys that the log entries
+   * of another change.
+   */
   readonly rules?: string;
 }
 
 export interface NodeIdentity {
-  /** The format of all files in the directory: the highest version of the group that the node has seen. It is FIRST_VERSION if absent. */
+  /**
+   * The format of all files in the directory: the highest version of the group that the node has seen. It is
+   * FIRST_VERSION if absent.
+   */
   readonly format?: number;
   readonly group: GroupFacts;
   readonly node: NodeId;
   /** Begins the checksums of the log, so that no client can write a value that looks like a log entry. */
   readonly salt: number;
-  /** The longest time for which this node may have promised not to vote (../node-timing.ts). It is the group's `electionMs` if absent. */
+  /**
+   * The longest time for which this node may have promised not to vote (../node-timing.ts). It is the group's
+   * `electionMs` if absent.
+   */
   readonly promiseMs?: number;
-  /** `raft-rescue` sets this: the id of the former group, and whether the logs name this node as the only member yet. */
+  /**
+   * `raft-rescue` sets this: the id of the former group, and whether the logs name this node as the only member yet.
+   */
   readonly rescue?: { readonly from: string; readonly isDone: boolean };
 }
 
@@ -49,7 +63,10 @@ export function newNodeId(): NodeId {
   return 1 + (random32() % (2 ** 31 - 1));
 }
 
-/** Returns the id of a node without an identity. It stays the same over restarts, because a group may count on it already. */
+/**
+ * Returns the id of a node without an identity. It stays the same over restarts, because a group may count on it
+ * already.
+ */
 export function candidateId(files: Files, directory: string): NodeId {
   const node = readCheckedJson<{ node: NodeId }>(files, `${directory}/${CANDIDATE_FILE}`)?.node ?? newNodeId();
   replaceFile(files, directory, CANDIDATE_FILE, checkedJson({ node }));
@@ -74,7 +91,10 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
   return stored;
 }
 
-/** Replaces the identity file. Only its owner may read it: with the secret of the group one can be any user at any member. */
+/**
+ * Replaces the identity file. Only its owner may read it: with the secret of the group one can be any user at any
+ * member.
+ */
 export function writeIdentity(files: Files, directory: string, identity: NodeIdentity): void {
   replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: FIRST_VERSION, ...identity }), OWNER_ONLY);
 }

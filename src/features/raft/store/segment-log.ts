@@ -1,9 +1,12 @@
 /**
  * The log of a region, in segment files.
  *
- * Invariant 1: there is always a segment, and only the last one is written. It is complete and synced before the next one is created.
- * Invariant 2: when a write begins, the disk has only zeros or a seal after the last log entry. So a dropped log entry cannot come back.
- * Invariant 3: a segment never changes again once a later one begins with a committed log entry, or just after one. So regions can share it.
+ * Invariant 1: there is always a segment, and only the last one is written. It is complete and synced before the next
+ *              one is created.
+ * Invariant 2: when a write begins, the disk has only zeros or a seal after the last log entry. So a dropped log entry
+ *              cannot come back.
+ * Invariant 3: a segment never changes again once a later one begins with a committed log entry, or just after one. So
+ *              regions can share it.
  */
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
 import type { LogEntry } from '../core/raft-types.ts';
@@ -24,8 +27,9 @@ export interface LogDeps {
 }
 
 /**
- * Returns the error of a failed sync for the driver. NFS and thin volumes report a full disk only at the sync. That is not final, because no byte of
- * the write is trusted: they are cut off, the cut is synced, and they are written again from memory. A directory cannot be written again like that.
+ * Returns the error of a failed sync for the driver. NFS and thin volumes report a full disk only at the sync. That is
+ * not final, because no byte of the write is trusted: they are cut off, the cut is synced, and they are written again
+ * from memory. A directory cannot be written again like that.
  */
 function errorOfSync(error: NodeJS.ErrnoException): Error {
   return error.syscall === 'fdatasync' && lacksSpace(error) ? error : finalError(error);
@@ -104,7 +108,8 @@ export class SegmentLog {
     disk.write(fd, parts, bytes, last.bytes, (writeError) => {
       if (writeError !== null) return done(this.undoWrite(writeError));
       disk.sync(fd, this.isNameDurable ? null : this.directory, (syncError) => {
-        // A failed sync is undone, too: the next start would find the bytes in the page cache, and take them for stored.
+        // A failed sync is undone, too: the next start would find the bytes in the page cache, and take them for
+        // stored.
         if (syncError !== null) return done(this.undoWrite(errorOfSync(syncError)));
         this.fileBytes = Math.max(this.fileBytes, last.bytes + bytes);
         for (const entry of entries) last.offsets.push(last.bytes + recordBytes(entry.bytes.length));
@@ -158,7 +163,10 @@ export class SegmentLog {
     this.fd = fd;
   }
 
-  /** Marks the last write as complete, so that later damage to it does not pass for a torn end. Nothing is lost if this fails. */
+  /**
+   * Marks the last write as complete, so that later damage to it does not pass for a torn end. Nothing is lost if this
+   * fails.
+   */
   seal(): void {
     if (!this.needsSeal) return;
     this.needsSeal = false;
@@ -197,7 +205,10 @@ export class SegmentLog {
     this.cutFile();
   }
 
-  /** Drops all log entries, so that the next one is `index + 1`. The snapshot must cover `index`. It may be repeated if there is no space for the new segment. */
+  /**
+   * Drops all log entries, so that the next one is `index + 1`. The snapshot must cover `index`. It may be repeated if
+   * there is no space for the new segment.
+   */
   reset(index: number): void {
     const { files } = this.deps.disk;
     once(() => this.dropAfter(index));

@@ -56,7 +56,10 @@ export function lacksSpace(error: NodeJS.ErrnoException): boolean {
   return error.code === 'ENOSPC' || error.code === 'EDQUOT' || isNoSpace(errnoOf(error));
 }
 
-/** Returns the error without the system's code: after ENOSPC the driver would try again (rule "a failed fsync is final"). */
+/**
+ * Returns the error without the system's code: after ENOSPC the driver would try again
+ * (rule "a failed fsync is final").
+ */
 export function finalError(cause: Error): Error {
   return new Error(cause.message, { cause });
 }

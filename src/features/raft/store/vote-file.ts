@@ -1,8 +1,9 @@
 /**
- * The term and the vote, in two slots on different pages. The newer valid slot counts. A change needs no new space, so a node with a full
- * disk still votes.
+ * The term and the vote, in two slots on different pages. The newer valid slot counts. A change needs no new space, so
+ * a node with a full disk still votes.
  *
- * A change writes one slot, syncs it, and then copies it to the other. So a torn write leaves the old vote, and damage to one slot loses nothing.
+ * A change writes one slot, syncs it, and then copies it to the other. So a torn write leaves the old vote, and damage
+ * to one slot loses nothing.
  */
 import { crc32 } from 'node:zlib';
 import { closeQuietly, type Files, OPEN, readWhole, writeAllParts, writeSynced } from '../../../env/files.ts';

@@ -1,4 +1,7 @@
-/** Decides what a change in the configuration of one member means for the group, whose users commands may have changed meanwhile. */
+/**
+ * Decides what a change in the configuration of one member means for the group, whose users commands may have changed
+ * meanwhile.
+ */
 import { DEFAULT_USER } from '../../../engine/acl/users.ts';
 import type { EndedAt } from './former-users.ts';
 import { loginOf, needsNoPassword } from './user-lines.ts';
@@ -13,24 +16,36 @@ export interface ConfiguredChange {
   readonly inGroup: string | undefined;
 }
 
-/** `agreed`: the group has the change. `outdated`: it would undo a later change. `opens`: it would remove the protection of `default`. */
+/**
+ * `agreed`: the group has the change. `outdated`: it would undo a later change. `opens`: it would remove the protection
+ * of `default`.
+ */
 export type Verdict = 'pending' | 'agreed' | 'outdated' | 'opens';
 
 /** The rules of `default` in a server without a configuration. */
 const UNCONFIGURED = 'on nopass sanitize-payload ~* &* +@all';
 
-/** Returns true if `default` with the rules `text` lacks a protection that it has with `other`: a password, or any limit at all. */
+/**
+ * Returns true if `default` with the rules `text` lacks a protection that it has with `other`: a password, or any limit
+ * at all.
+ */
 export function isLessProtected(text: string | undefined, other: string | undefined): boolean {
   return text === UNCONFIGURED ? other !== UNCONFIGURED : needsNoPassword(text) && !needsNoPassword(other);
 }
 
-/** Returns the rules that the user gets. A change of the rights alone keeps the group's passwords, and switches nobody on again. */
+/**
+ * Returns the rules that the user gets. A change of the rights alone keeps the group's passwords, and switches nobody
+ * on again.
+ */
 export function rulesAfter({ before, now, inGroup }: ConfiguredChange): string | undefined {
   if (before === undefined || now === undefined || inGroup === undefined) return now;
   return loginOf(before) === loginOf(now) ? loginOf(inGroup) + now.slice(loginOf(now).length) : now;
 }
 
-/** Judges a change. What the group has ended after the revision `agreedAt` is later than the configuration may be, so it stays ended. */
+/**
+ * Judges a change. What the group has ended after the revision `agreedAt` is later than the configuration may be, so it
+ * stays ended.
+ */
 export function judge(change: ConfiguredChange, endedAt: EndedAt, agreedAt: number): Verdict {
   const { name, before, now, inGroup } = change;
   const rules = rulesAfter(change);

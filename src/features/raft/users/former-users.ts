@@ -2,11 +2,17 @@
 import { createHash } from 'node:crypto';
 import type { GroupUsers, UserLines } from '../core/raft-types.ts';
 
-/** The group forgets the oldest records beyond this number. They take about 25 KB, and travel in one frame with the users. */
+/**
+ * The group forgets the oldest records beyond this number. They take about 25 KB, and travel in one frame with the
+ * users.
+ */
 export const MAX_FORMER = 1024;
 const DIGEST_LENGTH = 12;
 
-/** Returns the last revision that has replaced these rules of a user, or without `text` the last that has deleted the user. It is 0 if none is known. */
+/**
+ * Returns the last revision that has replaced these rules of a user, or without `text` the last that has deleted the
+ * user. It is 0 if none is known.
+ */
 export type EndedAt = (name: string, text?: string) => number;
 
 function digestOf(name: string, text = ''): string {
@@ -19,7 +25,10 @@ export function endsIn({ former }: GroupUsers): EndedAt {
   return (name, text) => revisions.get(digestOf(name, text)) ?? 0;
 }
 
-/** Returns the revision after `users`, which has `lines`. `inForce` are the users at the member that makes it, which it replaces, too. */
+/**
+ * Returns the revision after `users`, which has `lines`. `inForce` are the users at the member that makes it, which it
+ * replaces, too.
+ */
 export function nextRevision(users: GroupUsers, lines: UserLines, inForce: UserLines = []): GroupUsers {
   const revision = users.revision + 1;
   const texts = new Map(lines);

@@ -1,6 +1,7 @@
 /**
- * The users that are in force at one member: the committed ones, and on top of them the changes of its own configuration that the group lacks.
- * Only what has changed since the last start counts, so a restart does not undo ACL commands.
+ * The users that are in force at one member: the committed ones, and on top of them the changes of its own
+ * configuration that the group lacks. Only what has changed since the last start counts, so a restart does not undo ACL
+ * commands.
  */
 import { DEFAULT_USER, type UserLine, type Users } from '../../../engine/acl/users.ts';
 import type { GroupUsers, UserLines } from '../core/raft-types.ts';
@@ -70,8 +71,9 @@ export class MemberUsers {
   }
 
   /**
-   * Puts committed users in force. Returns the numbers of the users whose clients must go: the deleted ones, and with `isLate` those that lose
-   * a password or are switched off. Their clients may have logged in after the group had revoked that.
+   * Puts committed users in force. Returns the numbers of the users whose clients must go: the deleted ones, and with
+   * `isLate` those that lose a password or are switched off. Their clients may have logged in after the group had
+   * revoked that.
    */
   adopt(users: GroupUsers, isLate = false): Set<number> {
     const known = this.committed?.revision ?? 0;
@@ -89,7 +91,10 @@ export class MemberUsers {
     return revoked;
   }
 
-  /** Notes that a list which was made from `wanted` is committed as `revision`. Returns the numbers of the users that this has deleted. */
+  /**
+   * Notes that a list which was made from `wanted` is committed as `revision`. Returns the numbers of the users that
+   * this has deleted.
+   */
   settle(revision: number): Set<number> {
     if (!this.hasPending) return new Set();
     for (const [name, text] of this.pending) setRules(this.configured, name, text);
@@ -163,7 +168,10 @@ export class MemberUsers {
     if (names.length > 0) this.deps.warn(`${text}: ${names.slice(0, MAX_LOGGED_NAMES).join(', ')}${more}`);
   }
 
-  /** Puts the wanted users in force. A user for which `wasDeleted` holds is made anew. Returns the numbers of the users that are gone. */
+  /**
+   * Puts the wanted users in force. A user for which `wasDeleted` holds is made anew. Returns the numbers of the users
+   * that are gone.
+   */
   private enforce(wasDeleted: (name: string) => boolean = () => false): Set<number> {
     const { users } = this.deps;
     const before = users.all();

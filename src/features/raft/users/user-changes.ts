@@ -1,4 +1,7 @@
-/** The users of a group on the acceptor: it turns commands into new lists, one at a time, and closes the connections that committed lists revoke. */
+/**
+ * The users of a group on the acceptor: it turns commands into new lists, one at a time, and closes the connections
+ * that committed lists revoke.
+ */
 import { setUserError } from '../../../commands/connection/acl.ts';
 import { DEFAULT_USER, type ListedUser, OPEN_TO_ALL } from '../../../engine/acl/users.ts';
 import type { Asker } from '../../../engine/api/session/acceptor-requests.ts';
@@ -41,7 +44,10 @@ export class UserChanges {
   private running: { session: number; isRevoked: boolean } | null = null;
   private lastError = '';
 
-  /** Puts the stored users in force, so it must be created before a port opens. `ask` sends a request to the Raft thread. Throws DamageError. */
+  /**
+   * Puts the stored users in force, so it must be created before a port opens. `ask` sends a request to the Raft
+   * thread. Throws DamageError.
+   */
   constructor(
     acceptor: Acceptor,
     place: { directory: string; hasLostDirectory: boolean },
@@ -101,7 +107,10 @@ export class UserChanges {
     return result;
   }
 
-  /** Returns the reply. Even a change without effect goes through the log, because this member's users may be out of date. */
+  /**
+   * Returns the reply. Even a change without effect goes through the log, because this member's users may be out of
+   * date.
+   */
   private async commit(command: UserCommand | null, endMs: number): Promise<string> {
     const { member } = this;
     while (this.acceptor.host.clock.uptimeMs() < endMs) {

@@ -8,7 +8,10 @@ const USERS_FILE = 'users';
 
 export interface StoredUsers {
   readonly users: GroupUsers;
-  /** The users of this member's configuration, as far as the group has been told. It is null before the member's first start. */
+  /**
+   * The users of this member's configuration, as far as the group has been told. It is null before the member's first
+   * start.
+   */
   readonly configured: UserLines | null;
   /** The revision at which the group last agreed with a change of that configuration. */
   readonly agreedAt?: number;
@@ -19,7 +22,10 @@ export function readUsers(files: Files, directory: string): StoredUsers | null {
   return readCheckedJson<StoredUsers>(files, `${directory}/${USERS_FILE}`);
 }
 
-/** Stores the users that a new node has got from its group, or removes those that an interrupted first start has left. Call it before the identity is stored. */
+/**
+ * Stores the users that a new node has got from its group, or removes those that an interrupted first start has left.
+ * Call it before the identity is stored.
+ */
 export function storeFirstUsers(files: Files, directory: string, users: GroupUsers | undefined): void {
   if (users === undefined) return files.remove(`${directory}/${USERS_FILE}`);
   replaceFile(files, directory, USERS_FILE, checkedJson({ users, configured: null } satisfies StoredUsers), OWNER_ONLY);
@@ -32,7 +38,10 @@ export interface UsersFileDeps {
   warn(text: string): void;
 }
 
-/** Writes the file of a running member. The thread pool does the work, so a hanging disk keeps no client from connecting or from being closed. */
+/**
+ * Writes the file of a running member. The thread pool does the work, so a hanging disk keeps no client from connecting
+ * or from being closed.
+ */
 export class UsersFile {
   private readonly deps: UsersFileDeps;
   private unsaved: StoredUsers | null = null;
@@ -48,7 +57,10 @@ export class UsersFile {
     void this.flush();
   }
 
-  /** Resolves when the file has the newest users, or when a write has failed. A failure is logged, and the next call tries again. */
+  /**
+   * Resolves when the file has the newest users, or when a write has failed. A failure is logged, and the next call
+   * tries again.
+   */
   flush(): Promise<void> {
     if (this.unsaved === null) return Promise.resolve();
     return (this.writing ??= this.writeNewest());

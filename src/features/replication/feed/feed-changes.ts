@@ -1,4 +1,7 @@
-/** Decides which records of the replication stream are changes for a reader of the feed, and writes them as it gets them. */
+/**
+ * Decides which records of the replication stream are changes for a reader of the feed, and writes them as it gets
+ * them.
+ */
 
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';

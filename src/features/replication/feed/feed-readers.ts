@@ -14,7 +14,10 @@ export class FeedReaders {
   private readonly blocked: BlockedClients;
   private readonly batch: BatchEffects;
   private readonly worker: number;
-  /** The waiting clients. Those that have disconnected stay until the next `continue`, or until the map has grown to `purgeAt`. */
+  /**
+   * The waiting clients. Those that have disconnected stay until the next `continue`, or until the map has grown to
+   * `purgeAt`.
+   */
   private readonly waiting = new Map<BlockedCommand, FeedRead>();
   private purgeAt = 1;
 
@@ -24,7 +27,10 @@ export class FeedReaders {
     this.worker = worker;
   }
 
-  /** Replies, or blocks the client until `read` finds something. With `timeoutMs` 0 it has no timeout; with null it does not block. */
+  /**
+   * Replies, or blocks the client until `read` finds something. With `timeoutMs` 0 it has no timeout; with null it does
+   * not block.
+   */
   read(session: Session, args: Args, read: FeedRead, timeoutMs: number | null, reply: ReplyWriter): void {
     if (read.advance() || timeoutMs === null) return this.answer(session, read, reply);
     const { replication } = session.server;

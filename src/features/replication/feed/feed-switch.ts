@@ -5,7 +5,10 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
 
-/** Applies feed-backlog-size. Call it under all latches when the data is loaded, and when the setting or the role has changed. */
+/**
+ * Applies feed-backlog-size. Call it under all latches when the data is loaded, and when the setting or the role has
+ * changed.
+ */
 export function switchFeed(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
   const bytes = settings.number('feed-backlog-size');
   stream.marks.keepForFeed(bytes);

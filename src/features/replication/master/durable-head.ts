@@ -1,10 +1,10 @@
 /**
- * How far the stream may be sent (rule "durable before visible"). With `appendfsync always`, replicas get only what is on the master's
- * disk. An operation publishes to its journals before it appends to the stream, so the ends of the journals cover the head that was read
- * before them.
+ * How far the stream may be sent (rule "durable before visible"). With `appendfsync always`, replicas get only what is
+ * on the master's disk. An operation publishes to its journals before it appends to the stream, so the ends of the
+ * journals cover the head that was read before them.
  *
- * In a group, durable means committed. When the server stops leading, its durable positions jump over what is not. The history ends before that,
- * so the caller must check the history after each call.
+ * In a group, durable means committed. When the server stops leading, its durable positions jump over what is not. The
+ * history ends before that, so the caller must check the history after each call.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { areSynced } from '../../../engine/api/records/journal-positions.ts';
@@ -29,7 +29,10 @@ export class DurableHead {
     this.deps = deps;
   }
 
-  /** Returns the offset up to which the stream may be sent. If that is less than the head, the thread is woken when it has grown. */
+  /**
+   * Returns the offset up to which the stream may be sent. If that is less than the head, the thread is woken when it
+   * has grown.
+   */
   now(): number {
     const { log, durability, ctx } = this.deps;
     const head = log.headNow();

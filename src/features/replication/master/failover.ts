@@ -75,7 +75,10 @@ export class Failover {
     await role.follow();
   }
 
-  /** Ends the hand-over after the chosen replica has answered, or cannot be reached. An empty `errorText` means that it is the master now. */
+  /**
+   * Ends the hand-over after the chosen replica has answered, or cannot be reached. An empty `errorText` means that it
+   * is the master now.
+   */
   answered(errorText: string): Promise<void> {
     return this.endHandOver(
       errorText === '' ? '' : `Failover target rejected psync request, or was not reached: ${errorText}`,

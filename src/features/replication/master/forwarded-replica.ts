@@ -1,4 +1,7 @@
-/** A replica that has connected to a member without a stream. The leader serves it through a tunnel, and is the one that lists and counts it. */
+/**
+ * A replica that has connected to a member without a stream. The leader serves it through a tunnel, and is the one that
+ * lists and counts it.
+ */
 
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
@@ -64,7 +67,10 @@ export class ForwardedReplica implements ReplicaFeedLink {
     if (!this.isRdbOnly) this.tunnel.send(words);
   }
 
-  /** Disconnects a replica that does not read, and tells the leader that one which loads its snapshot is alive. It is called every second. */
+  /**
+   * Disconnects a replica that does not read, and tells the leader that one which loads its snapshot is alive. It is
+   * called every second.
+   */
   sweep(nowMs: number): void {
     const { peer, server, nowMs: heardMs } = this.session;
     const isSilent = nowMs - Math.max(heardMs, this.sentMs) > server.settings.number('repl-timeout') * 1000;

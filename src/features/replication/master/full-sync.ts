@@ -77,7 +77,10 @@ export class FullSync {
     this.isDiskless = isDiskless;
   }
 
-  /** Returns true if the replica gets this snapshot, too. A backup does not join: it must have all that was written before it was asked for. */
+  /**
+   * Returns true if the replica gets this snapshot, too. A backup does not join: it must have all that was written
+   * before it was asked for.
+   */
   join(replica: WaitingReplica): boolean {
     const { start } = this;
     const { stream } = this.deps;

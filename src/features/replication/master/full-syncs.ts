@@ -3,7 +3,10 @@ import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { WaitingReplica } from '../sync-messages.ts';
 import { canShareSnapshot, FullSync, type FullSyncDeps } from './full-sync.ts';
 
-/** No full sync begins for this time after a group has demanded a snapshot. It is several times the interval at which the group tries. */
+/**
+ * No full sync begins for this time after a group has demanded a snapshot. It is several times the interval at which
+ * the group tries.
+ */
 const GIVE_WAY_MS = 1000;
 
 /** Queues the replicas that need a snapshot, and runs one FullSync at a time. */
@@ -34,7 +37,10 @@ export class FullSyncs {
     this.running?.recordLostLead();
   }
 
-  /** Lets the group take its snapshot next. Otherwise one slow replica, or a row of fast ones, would let its log grow without a bound. */
+  /**
+   * Lets the group take its snapshot next. Otherwise one slow replica, or a row of fast ones, would let its log grow
+   * without a bound.
+   */
   giveWay(): void {
     this.givesWayUntilMs = this.deps.host.clock.uptimeMs() + GIVE_WAY_MS;
     this.running?.giveWay();

@@ -2,7 +2,10 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { ReplicaTable } from '../../../storage/backlog/replica-table.ts';
 
-/** Returns true if fewer than min-replicas-to-write replicas have answered within min-replicas-max-lag. `nowMs` is in monotonic ms. */
+/**
+ * Returns true if fewer than min-replicas-to-write replicas have answered within min-replicas-max-lag. `nowMs` is in
+ * monotonic ms.
+ */
 export function hasFewReplicas(settings: SettingsStore, replicas: ReplicaTable, nowMs: number): boolean {
   const wanted = settings.number('min-replicas-to-write');
   const maxLagSeconds = settings.number('min-replicas-max-lag');

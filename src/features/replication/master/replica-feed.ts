@@ -4,7 +4,8 @@
  *   PSYNC ──► waiting, +FULLRESYNC ──► snapshot ──► (after a marked end: sent, until its first ACK) ──► stream
  *        └──► +CONTINUE ──────────────────────────────────────────────────────────────────────────────► stream
  *
- * Nothing is queued here: a replica that takes its bytes slowly stays behind in the log, which keeps them for it (stream-log.ts).
+ * Nothing is queued here: a replica that takes its bytes slowly stays behind in the log, which keeps them for it
+ * (stream-log.ts).
  *
  * Invariant: a replica gets bytes of one history only. It must connect again to learn a new id.
  */
@@ -67,7 +68,10 @@ export class ReplicaFeed implements ReplicaFeedLink {
   /** True once the cut of its snapshot is known. Until then it can get an error in place of the snapshot. */
   private hasCut = false;
   private isScheduled = false;
-  /** Two times in monotonic ms: when the replica last took a part of its snapshot, and since when it is beyond the soft limit (0 if it is not). */
+  /**
+   * Two times in monotonic ms: when the replica last took a part of its snapshot, and since when it is beyond the soft
+   * limit (0 if it is not).
+   */
   private progressMs = 0;
   private behindSinceMs = 0;
 
@@ -77,7 +81,10 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.head = new DurableHead(deps);
   }
 
-  /** Begins a partial synchronization. Returns false if the backlog does not have the offset at which the replica wants to continue. */
+  /**
+   * Begins a partial synchronization. Returns false if the backlog does not have the offset at which the replica wants
+   * to continue.
+   */
   resume(request: SyncRequest): boolean {
     const { log, control } = this.deps;
     const { index, options, name } = this.replica;
@@ -218,7 +225,10 @@ export class ReplicaFeed implements ReplicaFeedLink {
     else this.behindSinceMs = 0;
   }
 
-  /** Enforces client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is kept anyway. */
+  /**
+   * Enforces client-output-buffer-limit for replicas. As in Redis, the hard limit is at least the backlog, which is
+   * kept anyway.
+   */
   private checkLag(): void {
     const { log, limits, host, counters } = this.deps;
     const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];

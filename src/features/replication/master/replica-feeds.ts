@@ -72,7 +72,10 @@ export class ReplicaFeeds {
     return null;
   }
 
-  /** Enters a replica into the table, if the stream has or can take a dialect that it reads. Returns its index, or an error. */
+  /**
+   * Enters a replica into the table, if the stream has or can take a dialect that it reads. Returns its index, or an
+   * error.
+   */
   private admit(session: Session, ip: string, options: ReplicaOptions, request: SyncRequest | null): number | string {
     const { log, control } = this.deps;
     const isForeign = isForeignReplica(options);

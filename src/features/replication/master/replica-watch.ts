@@ -21,7 +21,9 @@ export class ReplicaWatch {
     this.stream = stream;
   }
 
-  /** Counts the good replicas, and closes a stream that has been unused for repl-backlog-ttl. It is called every second. */
+  /**
+   * Counts the good replicas, and closes a stream that has been unused for repl-backlog-ttl. It is called every second.
+   */
   async tick(nowMs: number): Promise<void> {
     await this.countGoodReplicas(nowMs);
     const { stream } = this;

@@ -1,4 +1,7 @@
-/** Before a master ends, it pauses writes and waits up to shutdown-timeout until MIGRATE has ended and replicas have all changes. On the acceptor. */
+/**
+ * Before a master ends, it pauses writes and waits up to shutdown-timeout until MIGRATE has ended and replicas have all
+ * changes. On the acceptor.
+ */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Log } from '../../../engine/stats/log.ts';
@@ -27,7 +30,9 @@ export class ShutdownWait {
     this.deps = deps;
   }
 
-  /** Waits for MIGRATE and the replicas. Returns false if the shutdown was aborted. Writes stay paused until `release`. */
+  /**
+   * Waits for MIGRATE and the replicas. Returns false if the shutdown was aborted. Writes stay paused until `release`.
+   */
   async wait(): Promise<boolean> {
     const { host, settings, stream, clientPause } = this.deps;
     if (stream.follows || (this.online().length === 0 && !clientPause.isMovingKeys)) return true;

@@ -1,4 +1,6 @@
-/** A snapshot as a replica gets it: `$<length>` and a file, or `$EOF:<mark>`, the bytes of a pipe, and the mark again. */
+/**
+ * A snapshot as a replica gets it: `$<length>` and a file, or `$EOF:<mark>`, the bytes of a pipe, and the mark again.
+ */
 import { BroadcastPipe, PIPE, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { closeQuietly, type Files } from '../../../env/files.ts';
 import { randomHex } from '../../../env/random.ts';

@@ -1,10 +1,13 @@
 /**
- * Chooses the dialect of the replication stream. Offsets count the bytes of one stream, so all replicas get the same (rule "one dialect per history").
+ * Chooses the dialect of the replication stream. Offsets count the bytes of one stream, so all replicas get the same
+ * (rule "one dialect per history").
  *
- * A Skein replica reads every dialect and loses nothing in any. So only *foreign* replicas matter: Redis, Valkey, and tools.
+ * A Skein replica reads every dialect and loses nothing in any. So only *foreign* replicas matter: Redis, Valkey, and
+ * tools.
  *
- * Invariant 1: a foreign replica gets its snapshot in the dialect of the stream. A richer one would give it expiry times of which it never
- *              hears again, and after a promotion it would delete fields that were made persistent.
+ * Invariant 1: a foreign replica gets its snapshot in the dialect of the stream. A richer one would give it expiry
+ *              times of which it never hears again, and after a promotion it would delete fields that were made
+ *              persistent.
  * Invariant 2: a foreign replica never continues over a change of the dialect (`StreamLog.resume`).
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -22,17 +25,21 @@ export function configuredDialect(settings: SettingsStore): PeerDialectName | nu
   return isPeerDialectName(word) ? word : null;
 }
 
-/** Gives the stream of a master the dialect that the setting names, if it names one. The caller must hold all latches. */
+/**
+ * Gives the stream of a master the dialect that the setting names, if it names one. The caller must hold all latches.
+ */
 export function applyDialectSetting(settings: SettingsStore, stream: StreamLog): void {
   const wanted = configuredDialect(settings);
   if (wanted !== null) stream.changeDialect(wanted, newHistoryId(), true);
 }
 
 /**
- * Prepares the stream for a foreign replica, which `continues` if the backlog has its position. The caller must hold no latch.
+ * Prepares the stream for a foreign replica, which `continues` if the backlog has its position. The caller must hold no
+ * latch.
  *
- * If the replica needs a snapshot and no other foreign one is connected, the stream takes the dialect of the setting, or else the replica's.
- * A promoted replica has the dialect of its old master. The setting replaces that as soon as a replica may be unable to read it.
+ * If the replica needs a snapshot and no other foreign one is connected, the stream takes the dialect of the setting,
+ * or else the replica's. A promoted replica has the dialect of its old master. The setting replaces that as soon as a
+ * replica may be unable to read it.
  */
 export function adaptDialect(
   { settings, access, log }: { settings: SettingsStore; access: ShardAccess; log: StreamLog },
@@ -53,7 +60,10 @@ export function mayFollow(stream: StreamLog, { dialect }: ReplicaOptions): boole
   return dialect === null || canRead(dialect, stream.dialect.name);
 }
 
-/** Returns what an operator should know about a foreign replica that follows the stream, or null if its dialect is that of the stream. */
+/**
+ * Returns what an operator should know about a foreign replica that follows the stream, or null if its dialect is that
+ * of the stream.
+ */
 export function dialectWarning(stream: StreamLog, { dialect }: ReplicaOptions): string | null {
   const { name } = stream.dialect;
   if ((dialect ?? 'redis-7') === name) return null;

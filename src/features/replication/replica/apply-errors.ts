@@ -1,8 +1,8 @@
 /**
  * Begins and ends the state of a replica that cannot apply its master's data (rule "a replica that differs says so").
  *
- * A file beside `dbfilename` carries the state over a restart. Without it, a replica that restarts while its master is dead would offer
- * itself for the failover, although it lacks every write behind the error.
+ * A file beside `dbfilename` carries the state over a restart. Without it, a replica that restarts while its master is
+ * dead would offer itself for the failover, although it lacks every write behind the error.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -19,7 +19,10 @@ const ADVICE =
 const fileName = (settings: SettingsStore): string => `${settings.path('dbfilename')}.apply-error`;
 const filePath = (settings: SettingsStore): string => `${settings.path('dir')}/${fileName(settings)}`;
 
-/** Takes up the state of the last run. The acceptor calls it at the start, before clients or the cluster can ask for the role. */
+/**
+ * Takes up the state of the last run. The acceptor calls it at the start, before clients or the cluster can ask for the
+ * role.
+ */
 export function restoreApplyError(settings: SettingsStore, stream: StreamLog, log: Log): void {
   const path = filePath(settings);
   if (!systemFiles.exists(path)) return;

@@ -1,4 +1,7 @@
-/** Makes the hidden databases the visible ones. A worker does it, because clients that watch, cache or wait for keys must be notified. */
+/**
+ * Makes the hidden databases the visible ones. A worker does it, because clients that watch, cache or wait for keys
+ * must be notified.
+ */
 
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -7,7 +10,10 @@ import { openJournal } from '../../../storage/journal/journal-memory.ts';
 import type { DataSwap } from '../sync-messages.ts';
 import { adoptHistory } from './role-switch.ts';
 
-/** Swaps in the loaded data with its history, libraries and journals, under all latches. Then it sends `data-swapped` to the acceptor. */
+/**
+ * Swaps in the loaded data with its history, libraries and journals, under all latches. Then it sends `data-swapped` to
+ * the acceptor.
+ */
 export async function swapData(worker: WorkerThread, { position, libraries, journals }: DataSwap): Promise<void> {
   const { access, replication, scripting, start, executor } = worker;
   worker.readClock();

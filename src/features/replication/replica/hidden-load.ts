@@ -1,4 +1,7 @@
-/** The acceptor has the workers load the master's snapshot into the hidden databases (src/features/replication/replica/sync-load.ts). */
+/**
+ * The acceptor has the workers load the master's snapshot into the hidden databases
+ * (src/features/replication/replica/sync-load.ts).
+ */
 import { statSync } from 'node:fs';
 import { BroadcastPipe } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -43,7 +46,10 @@ function fileBytes(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }
 
-/** Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several, this one only one. */
+/**
+ * Returns a database that the snapshot uses and clients cannot select, or -1. A cluster of Valkey can have several,
+ * this one only one.
+ */
 function missingDatabase({ access, memory }: Acceptor, streamDb: number): number {
   const { databases, hasSlotIndex } = memory.shared;
   if (streamDb >= databases) return streamDb;

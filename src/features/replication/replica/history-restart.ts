@@ -1,4 +1,7 @@
-/** Carries the replication history over a restart, so that a master and its replicas go on without a full synchronization. */
+/**
+ * Carries the replication history over a restart, so that a master and its replicas go on without a full
+ * synchronization.
+ */
 
 import { DurabilityRules } from '../../../engine/api/rules/durability-rules.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
@@ -33,7 +36,10 @@ export function saveHistory({ settings, access, memory, stream, log, dataKeeper 
   }
 }
 
-/** Takes up the role, and the stream position that the files name. It runs at the start, under all latches, when the data is loaded. */
+/**
+ * Takes up the role, and the stream position that the files name. It runs at the start, under all latches, when the
+ * data is loaded.
+ */
 export function resumeHistory({ host, settings, access, memory, stream, dataDirectory, dataKeeper }: Acceptor): void {
   // The files that a group was founded with say nothing about its present data.
   const position = dataKeeper === undefined ? dataDirectory.streamPosition : null;

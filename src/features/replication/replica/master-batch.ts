@@ -1,6 +1,7 @@
 /**
- * Runs neighbouring commands of the master that have one key each under one acquisition of their latches, and appends their bytes to the
- * replication stream at once. Clients see all of them or none, so they still see a prefix of the master's history.
+ * Runs neighbouring commands of the master that have one key each under one acquisition of their latches, and appends
+ * their bytes to the replication stream at once. Clients see all of them or none, so they still see a prefix of the
+ * master's history.
  */
 
 import type { Command } from '../../../engine/api/command.ts';
@@ -41,8 +42,9 @@ export class MasterBatch {
   }
 
   /**
-   * Runs commands of the pipeline from the index `from` on, whose command begins at buf[start]. Returns the index of the next one, or `from` if that
-   * command must run alone. The batch ends after a command that fails, and the stream before it if the replica stops there.
+   * Runs commands of the pipeline from the index `from` on, whose command begins at buf[start]. Returns the index of
+   * the next one, or `from` if that command must run alone. The batch ends after a command that fails, and the stream
+   * before it if the replica stops there.
    */
   run(from: number, buf: Buffer, start: number): number {
     const { executor, transactions, reply, log, session } = this.deps;
@@ -67,7 +69,10 @@ export class MasterBatch {
     return i;
   }
 
-  /** Takes the latches for the commands from the index `from` on. Returns the index after the last of them, or `from` if it has taken none. */
+  /**
+   * Takes the latches for the commands from the index `from` on. Returns the index after the last of them, or `from` if
+   * it has taken none.
+   */
   private latch(from: number): number {
     const { executor, transactions, reply, session } = this.deps;
     const { commands, args, count } = this.pipeline;

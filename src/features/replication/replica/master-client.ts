@@ -1,4 +1,6 @@
-/** The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them. */
+/**
+ * The master as a client of its replica, while the link is up: applies its commands in turns, and acknowledges them.
+ */
 
 import { areSynced } from '../../../engine/api/records/journal-positions.ts';
 import { Session } from '../../../engine/api/session/session.ts';
@@ -72,7 +74,10 @@ export class MasterClient {
     return this.commands.stop === STOP.failed;
   }
 
-  /** Runs the commands that have come, for about `turnMs` at most. Returns true if it needs more input. Throws LinkError. */
+  /**
+   * Runs the commands that have come, for about `turnMs` at most. Returns true if it needs more input. Throws
+   * LinkError.
+   */
   apply(turnMs = TURN_MS): boolean {
     const { socket, worker } = this;
     worker.replication.link.recordRead(this.offset + socket.bytes);
@@ -84,7 +89,10 @@ export class MasterClient {
     return needsMore || this.hasStopped;
   }
 
-  /** Discards the input. Otherwise the master would reach its output buffer limit, disconnect this replica, and start a useless full sync. */
+  /**
+   * Discards the input. Otherwise the master would reach its output buffer limit, disconnect this replica, and start a
+   * useless full sync.
+   */
   private discardInput(): void {
     const { socket } = this;
     this.offset += socket.bytes;
@@ -138,7 +146,10 @@ export class MasterClient {
     if (replication.follows) replication.link.news.recordApplied(replication.headNow());
   }
 
-  /** Acknowledges as soon as more is synced, because a client of the master may be in WAITAOF (rule "register, then check again"). */
+  /**
+   * Acknowledges as soon as more is synced, because a client of the master may be in WAITAOF
+   * (rule "register, then check again").
+   */
   private reportSynced(): void {
     const { durability, replication, start } = this.worker;
     if (!durability.journals[0].enabled) return;
@@ -165,7 +176,10 @@ export class MasterClient {
     return journals.every((journal) => journal.enabled) ? this.synced.update(applied, journals) : -1;
   }
 
-  /** Reports a failed command. Clients of a writable replica can cause such errors, so propagation-error-behavior never ends that replica. */
+  /**
+   * Reports a failed command. Clients of a writable replica can cause such errors, so propagation-error-behavior never
+   * ends that replica.
+   */
   private reportFailure({ name, error: reply, isFatal }: MasterError): void {
     const { control, settings, counters } = this.worker;
     const error = hidesUserData(settings) ? withoutArguments(reply) : reply;

@@ -1,12 +1,12 @@
 /**
- * Runs the commands that the master of this server sends, in their order. Nothing refuses them, and no key expires for them: the master has
- * decided already. One object per connection.
+ * Runs the commands that the master of this server sends, in their order. Nothing refuses them, and no key expires for
+ * them: the master has decided already. One object per connection.
  *
- * Each command goes into this server's own replication stream as it came, before its latches are released. So the stream has the offsets of
- * the master, and other replicas can follow this one.
+ * Each command goes into this server's own replication stream as it came, before its latches are released. So the
+ * stream has the offsets of the master, and other replicas can follow this one.
  *
- * Invariant 1: before EXEC, the commands of a transaction are neither run nor in the stream. If the connection is lost, the master sends them
- *              again.
+ * Invariant 1: before EXEC, the commands of a transaction are neither run nor in the stream. If the connection is lost,
+ *              the master sends them again.
  * Invariant 2: after STOP.failed, data and stream end before the failed command, or before its transaction.
  */
 
@@ -48,8 +48,9 @@ import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
 
 /**
- * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after `waiting`, call again when this
- * thread is woken. `failed` means that a write could not be applied, and no further command runs.
+ * Says why `run` has returned. `input` means that no whole command is left. After `time`, call again soon; after
+ * `waiting`, call again when this thread is woken. `failed` means that a write could not be applied, and no further
+ * command runs.
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
@@ -107,7 +108,10 @@ export class MasterCommands implements OwingClient {
   /** The command that runs alone, and where its reply begins. */
   private running: Command | null = null;
   private replyAt = 0;
-  /** The database that the master has selected, if this server does not have it; else -1. Its writes must not reach another one. */
+  /**
+   * The database that the master has selected, if this server does not have it; else -1. Its writes must not reach
+   * another one.
+   */
   private missingDb = -1;
 
   constructor(deps: MasterCommandsDeps) {
@@ -135,7 +139,10 @@ export class MasterCommands implements OwingClient {
     return this.errors.hasStopped || (this.running !== null && this.errors.isFatal(this.running, this.replyAt));
   }
 
-  /** Runs commands from the beginning of `input`, at most until the uptime `endMs`. Returns their length in bytes, and sets `stop`. */
+  /**
+   * Runs commands from the beginning of `input`, at most until the uptime `endMs`. Returns their length in bytes, and
+   * sets `stop`.
+   */
   run(input: Buffer, endMs: number): number {
     const { executor, session } = this.deps;
     const { ctx } = executor;
@@ -225,7 +232,10 @@ export class MasterCommands implements OwingClient {
     return null;
   }
 
-  /** Follows SELECT, also while a transaction is queued. Returns an error if the command concerns a database that is missing here. */
+  /**
+   * Follows SELECT, also while a transaction is queued. Returns an error if the command concerns a database that is
+   * missing here.
+   */
   private checkDatabase(command: Command, args: Args): string | null {
     if (command.fullName === 'select') {
       const db = parseLong(args.buf, args.starts[1], args.ends[1]);
@@ -239,7 +249,10 @@ export class MasterCommands implements OwingClient {
     return db >= 0 && db < (placement?.splitsBySlot ? 1 : databases);
   }
 
-  /** Runs a script, which masters before Redis 7 can send instead of its effects. It runs as a transaction, so a failure leaves nothing behind. */
+  /**
+   * Runs a script, which masters before Redis 7 can send instead of its effects. It runs as a transaction, so a failure
+   * leaves nothing behind.
+   */
   private runScript(command: Command, args: Args, input: Buffer, end: number): Verdict {
     const { executor, transactions, session } = this.deps;
     session.multi = newTransaction();

@@ -11,8 +11,8 @@ import {
 import { LinkError, type Words } from './master-socket.ts';
 
 /**
- * Valkey writes its snapshot for the version that a replica names. Without one it uses the format of 7.2, and fails at the first hash whose
- * fields have an expiry. Redis answers with an error, which does not matter.
+ * Valkey writes its snapshot for the version that a replica names. Without one it uses the format of 7.2, and fails at
+ * the first hash whose fields have an expiry. Redis answers with an error, which does not matter.
  */
 const VALKEY_VERSION = '9.0.0';
 /** With extended-redis-compatibility, Valkey says in HELLO that it is Redis of this version. */
@@ -47,7 +47,10 @@ export function* handshake(settings: SettingsStore, log: StreamLog, notice: (tex
   return yield* psync(log, yield* askDialect(), notice);
 }
 
-/** Learns the dialect of the master by HELLO, which no ACL rule can deny. A master without that command is too old for a newer dialect. */
+/**
+ * Learns the dialect of the master by HELLO, which no ACL rule can deny. A master without that command is too old for a
+ * newer dialect.
+ */
 function* askDialect(): Generator<Words[], PeerDialectName, string> {
   const texts: string[] = [];
   for (let left = 1, lines = 0; left > 0; left--) {

@@ -7,7 +7,8 @@
  *
  * Each full sync costs the master a snapshot, so the wait doubles with each one that fails in a row.
  *
- * Invariant: there is no new connection while the acceptor loads a snapshot, because the offset to continue from is not known yet.
+ * Invariant: there is no new connection while the acceptor loads a snapshot, because the offset to continue from is not
+ * known yet.
  */
 import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -22,7 +23,9 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
 
 const RETRY_MS = 1000;
-/** The max number of immediate retries per second. A master that closes every connection must not keep the replica busy. */
+/**
+ * The max number of immediate retries per second. A master that closes every connection must not keep the replica busy.
+ */
 const MAX_QUICK_RETRIES = 50;
 
 type Phase =
@@ -98,7 +101,10 @@ export class MasterLink {
     replication.link.news.recordState();
   }
 
-  /** Runs `work`, and ends the connection on a LinkError. After REPLICAOF on any thread it does nothing, because `follow` comes soon. */
+  /**
+   * Runs `work`, and ends the connection on a LinkError. After REPLICAOF on any thread it does nothing, because
+   * `follow` comes soon.
+   */
   private attempt(work: () => void): void {
     try {
       if (this.worker.replication.link.state !== LINK.none) work();
@@ -177,8 +183,8 @@ export class MasterLink {
   }
 
   /**
-   * Returns the wait after failed full syncs. One failure may be chance. An attempt that did not reach the master has cost it nothing, and is
-   * repeated as usual.
+   * Returns the wait after failed full syncs. One failure may be chance. An attempt that did not reach the master has
+   * cost it nothing, and is repeated as usual.
    */
   private backoffMs(): number {
     if (!this.hasCostSnapshot || this.fullSyncs < 2) return 0;
@@ -246,7 +252,9 @@ export class MasterLink {
     this.enter({ name: 'snapshot', receiver });
   }
 
-  /** Goes on after the acceptor has loaded the snapshot, or has failed to. The connection may have been lost meanwhile. */
+  /**
+   * Goes on after the acceptor has loaded the snapshot, or has failed to. The connection may have been lost meanwhile.
+   */
   syncEnded(failure: SyncFailure | null): void {
     this.isLoading = false;
     this.silentSeconds = 0;

@@ -77,7 +77,10 @@ export class MasterSocket {
     if (input.bytes === 0) input.rewind(KEPT_BYTES);
   }
 
-  /** Returns the next line, or null if it has not come yet. Skips the empty lines by which the master shows that it is alive. Throws LinkError. */
+  /**
+   * Returns the next line, or null if it has not come yet. Skips the empty lines by which the master shows that it is
+   * alive. Throws LinkError.
+   */
   line(): string | null {
     for (;;) {
       const input = this.unread();
@@ -90,7 +93,10 @@ export class MasterSocket {
     }
   }
 
-  /** Pauses the socket while too much input waits, and resumes it otherwise. `needsMore` says that the input cannot be used before more comes. */
+  /**
+   * Pauses the socket while too much input waits, and resumes it otherwise. `needsMore` says that the input cannot be
+   * used before more comes.
+   */
   regulate(needsMore: boolean): void {
     if (!needsMore && this.bytes > MAX_WAITING_BYTES) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();

@@ -1,6 +1,7 @@
 /**
- * Makes a transaction of the master run as a whole or not at all. All its commands have succeeded on the master, so after an error here the
- * replica must not keep the commands before it: that would be a state which the master never had.
+ * Makes a transaction of the master run as a whole or not at all. All its commands have succeeded on the master, so
+ * after an error here the replica must not keep the commands before it: that would be a state which the master never
+ * had.
  */
 
 import type { Transaction } from '../../../engine/api/session/transaction.ts';

@@ -1,4 +1,7 @@
-/** Makes the server a replica or a master, as the settings say. The connection to the master follows later (ReplicaRole). */
+/**
+ * Makes the server a replica or a master, as the settings say. The connection to the master follows later
+ * (ReplicaRole).
+ */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';

@@ -1,4 +1,7 @@
-/** Finds the snapshot in the master's bytes: `$<length>` and as many bytes, or `$EOF:<mark>` and the bytes up to the mark. */
+/**
+ * Finds the snapshot in the master's bytes: `$<length>` and as many bytes, or `$EOF:<mark>` and the bytes up to the
+ * mark.
+ */
 import { LinkError, type MasterSocket } from './master-socket.ts';
 import type { SnapshotTarget } from './snapshot-targets.ts';
 

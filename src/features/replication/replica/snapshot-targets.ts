@@ -1,4 +1,7 @@
-/** Where the bytes of the master's snapshot go, by the setting repl-diskless-load: into a file, or straight to the workers. */
+/**
+ * Where the bytes of the master's snapshot go, by the setting repl-diskless-load: into a file, or straight to the
+ * workers.
+ */
 
 import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { mainPort } from '../../../config/listeners.ts';

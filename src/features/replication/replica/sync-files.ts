@@ -1,4 +1,7 @@
-/** The files of a replica after a full synchronization: its journal, and the snapshot that it has received. This runs on the acceptor. */
+/**
+ * The files of a replica after a full synchronization: its journal, and the snapshot that it has received. This runs on
+ * the acceptor.
+ */
 import { open, rename } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { errnoOf, inheritPermissions, removeQuietly, systemFiles } from '../../../env/files.ts';
@@ -18,8 +21,8 @@ import { type JournalStart, JournalWords } from '../../../storage/journal/journa
 import type { SyncSource } from '../sync-messages.ts';
 
 /**
- * Writes the hidden databases as a data set that replaces the old one. No latch is held while files are written. Returns where the
- * journals go on after the swap, or why the old files stay.
+ * Writes the hidden databases as a data set that replaces the old one. No latch is held while files are written.
+ * Returns where the journals go on after the swap, or why the old files stay.
  */
 export async function replaceJournal(
   acceptor: Acceptor,
@@ -69,7 +72,10 @@ function installDataSet(
   }
 }
 
-/** Renames the received file to `dbfilename`, as Redis does, unless rdb-del-sync-files is set on a server without persistence. */
+/**
+ * Renames the received file to `dbfilename`, as Redis does, unless rdb-del-sync-files is set on a server without
+ * persistence.
+ */
 export async function keepSyncFile({ host, settings, log }: Acceptor, source: SyncSource): Promise<void> {
   const isPersistent = settings.flag('appendonly') || settings.text('save') !== '';
   if (typeof source !== 'string' || (settings.flag('rdb-del-sync-files') && !isPersistent)) return;

@@ -1,4 +1,7 @@
-/** A worker's part in a full synchronization: loads the keys of its shards from the master's snapshot into the hidden databases. */
+/**
+ * A worker's part in a full synchronization: loads the keys of its shards from the master's snapshot into the hidden
+ * databases.
+ */
 
 import { BroadcastPipe } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { isSystemError } from '../../../env/thrown.ts';
@@ -34,7 +37,10 @@ export interface SyncLoadDeps extends RdbLoadDeps {
   wakeWorker: (worker: number) => void;
 }
 
-/** Loads the worker's share in steps. A snapshot that cannot be loaded is returned as a failure, not thrown: the server goes on. */
+/**
+ * Loads the worker's share in steps. A snapshot that cannot be loaded is returned as a failure, not thrown: the server
+ * goes on.
+ */
 export function* syncLoadSteps(source: SyncSource, given: SyncLoadDeps): LoadSteps<SyncLoaded> {
   const libraries: string[] = [];
   const deps = { ...given, firstDb: given.spaces[0].databases, library: (code: string) => void libraries.push(code) };

@@ -3,9 +3,10 @@
  *
  *   lock ─► drop the old data, unless it is kept ─► workers load the hidden databases ─► write them as a new data set ─► swap
  *
- * Invariant 1: the files hold the old data set until the new one is complete, and the new one before any client sees it. So the journal
- *              keeps its promises for every change after the snapshot, also after a promotion.
- * Invariant 2: when it ends, with or without success, memory and journal hold the same data, and the hidden databases are empty.
+ * Invariant 1: the files hold the old data set until the new one is complete, and the new one before any client sees
+ *              it. So the journal keeps its promises for every change after the snapshot, also after a promotion.
+ * Invariant 2: when it ends, with or without success, memory and journal hold the same data, and the hidden databases
+ *              are empty.
  */
 
 import { statSync } from 'node:fs';
@@ -91,7 +92,10 @@ export class SyncRun {
     return bytes !== undefined && bytes < this.acceptor.settings.number('loading-process-events-interval-bytes');
   }
 
-  /** Stops holding commands back. It needs no latch: while the load goes on, its other bit refuses the commands that have waited. */
+  /**
+   * Stops holding commands back. It needs no latch: while the load goes on, its other bit refuses the commands that
+   * have waited.
+   */
   private endBriefLoad(): void {
     const { access } = this.acceptor;
     this.timeout?.close();

@@ -9,7 +9,9 @@ import { textsOf, Words } from '../words.ts';
 import { CURSOR_SHARD, type Cursor, Cursors, factOf } from './cursors.ts';
 import { beginRows } from './row-pages.ts';
 
-/** Reads `index cursor-id`, and returns the cursor. Throws SearchError with `missing` if the index has no such cursor. */
+/**
+ * Reads `index cursor-id`, and returns the cursor. Throws SearchError with `missing` if the index has no such cursor.
+ */
 function findCursor(ctx: CommandContext, words: Words, missing: string): [Cursors, Cursor] {
   const name = words.next('FT.CURSOR');
   const entry = ctx.db === 0 ? catalogOf(ctx.scripting!.store).find(name) : undefined;

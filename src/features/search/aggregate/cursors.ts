@@ -1,8 +1,10 @@
 /**
- * The cursors of all threads. A cursor has the rest of a finished result, so reading it needs neither the index nor the thread that made it.
- * They lie in the arena of the indexes of one shard, whose latch all methods need, and count for maxmemory.
+ * The cursors of all threads. A cursor has the rest of a finished result, so reading it needs neither the index nor the
+ * thread that made it. They lie in the arena of the indexes of one shard, whose latch all methods need, and count for
+ * maxmemory.
  *
- *   table   MAX_CURSORS slots of doubles (SLOT); a free slot has the id 0. The table exists only while there is a cursor
+ *   table   MAX_CURSORS slots of doubles (SLOT); a free slot has the id 0. The table exists only while there is a
+ *           cursor
  *   block   | next block | offset of the first unread row | end | rows of a page (row-pages.ts) … |
  */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -14,7 +16,10 @@ export const CURSOR_SHARD = 0;
 export const MAX_CURSORS = 512;
 /** The rows of all cursors together take at most this much. */
 const MAX_CURSOR_BYTES = 256 * 2 ** 20;
-/** They also take at most this share of maxmemory. Otherwise a user who may only read could evict all keys, or stop all writes. */
+/**
+ * They also take at most this share of maxmemory. Otherwise a user who may only read could evict all keys, or stop all
+ * writes.
+ */
 const MAX_MEMORY_SHARE = 0.1;
 /** A read ends with the page that brings it to this size, because it copies under the latch. */
 const MAX_READ_BYTES = 4 * 2 ** 20;
@@ -36,7 +41,10 @@ const TABLE_BYTES = MAX_CURSORS * SLOT_DOUBLES * 8;
 const BLOCK = { next: 0, offset: 4, end: 8 } as const;
 const HEADER_BYTES = 12;
 
-/** What a cursor remembers of its query. `count` is the number of rows in a read, and `total` that of all rows without a LIMIT. */
+/**
+ * What a cursor remembers of its query. `count` is the number of rows in a read, and `total` that of all rows without a
+ * LIMIT.
+ */
 export type CursorFacts = Readonly<Record<'id' | 'indexId' | 'resp' | 'count' | 'total' | 'idleMs', number>>;
 
 /** A view of one slot. It is valid while the latch is held. */
@@ -88,7 +96,9 @@ export class Cursors {
     return cursor;
   }
 
-  /** Adds a cursor that will get `bytes` of pages. `maxmemory` is 0 for none. Throws SearchError if there is no room. */
+  /**
+   * Adds a cursor that will get `bytes` of pages. `maxmemory` is 0 for none. Throws SearchError if there is no room.
+   */
   open(facts: CursorFacts, bytes: number, maxmemory: number): void {
     const { memory } = this;
     this.sweep(() => true);
@@ -130,7 +140,10 @@ export class Cursors {
     cursor[SLOT.last] = block;
   }
 
-  /** Moves up to `count` rows to `out`, and returns their number. After the last row it closes the cursor, whose id is then 0. */
+  /**
+   * Moves up to `count` rows to `out`, and returns their number. After the last row it closes the cursor, whose id is
+   * then 0.
+   */
   read(cursor: Cursor, count: number, out: ReplyWriter): number {
     let rows = 0;
     while (rows < count && cursor[SLOT.first] !== 0 && out.pos < MAX_READ_BYTES) {

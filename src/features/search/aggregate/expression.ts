@@ -46,7 +46,10 @@ const arithmetic =
   (row) =>
     run(numberOf(left(row)), numberOf(right(row)));
 
-/** A number and a string are compared as numbers if the string spells one, and otherwise as strings. The order of NaN is NaN. */
+/**
+ * A number and a string are compared as numbers if the string spells one, and otherwise as strings. The order of NaN is
+ * NaN.
+ */
 function order(a: Value, b: Value): number {
   if (typeof a === 'string' && typeof b === 'number') return -order(b, a);
   if (typeof a !== 'number' || (typeof b !== 'number' && typeof b !== 'string')) return compareValues(a, b);
@@ -89,7 +92,10 @@ const OPERATORS = new Map<string, readonly [level: number, make: Operator]>([
 
 const unescaped = (text: string): string => text.replace(/\\(.)/gs, '$1');
 
-/** Returns the evaluator of an expression, which counts its work in `budget`. Throws SearchError if the text is not valid. */
+/**
+ * Returns the evaluator of an expression, which counts its work in `budget`. Throws SearchError if the text is not
+ * valid.
+ */
 export function parseExpression(text: string, scope: Scope, budget: Budget): Expression {
   if (text.length > MAX_LENGTH) throw new SearchError('Syntax error: the expression is longer than 64 KiB');
   const parser = new Parser(text, scope, budget);

@@ -119,7 +119,10 @@ function* replyRows(call: SearchCall, encoder: RowEncoder, total: number, cursor
   reply.integer(rest.length === 0 ? 0 : yield* storeCursor(call, rest, total, cursor));
 }
 
-/** Returns the id of a new cursor with these pages. If the call ends before its reply, the cursor stays until it expires. */
+/**
+ * Returns the id of a new cursor with these pages. If the call ends before its reply, the cursor stays until it
+ * expires.
+ */
 function* storeCursor(
   call: SearchCall,
   pages: Buffer[],
@@ -127,7 +130,8 @@ function* storeCursor(
   { count, idleMs }: CursorOptions,
 ): Steps<number> {
   const { ctx } = call;
-  // The id is below 2^53 for clients that read integers as doubles, and random so that nobody finds the cursor of another client.
+  // The id is below 2^53 for clients that read integers as doubles, and random so that nobody finds the cursor of
+  // another client.
   const id = 1 + (ctx.random32() >>> 12) * 2 ** 32 + ctx.random32();
   const cursors = (): Cursors => new Cursors(ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs());
   const bytes = pages.reduce((sum, page) => sum + page.length, 0);

@@ -1,4 +1,6 @@
-/** The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts. */
+/**
+ * The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts.
+ */
 import { isUtf8 } from 'node:buffer';
 import { distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
@@ -11,7 +13,10 @@ const MAX_FORMATTED_BYTES = 2 ** 20;
 const MAX_PARTS = 1024;
 /** Each part of `split` is a copy. */
 const WORK_PER_PART = 512;
-/** The work for each byte of a text beyond ASCII that changes its case, and for each byte of a format, which may have many directives. */
+/**
+ * The work for each byte of a text beyond ASCII that changes its case, and for each byte of a format, which may have
+ * many directives.
+ */
 const WORK_PER_BYTE = { unicodeCase: 12, format: 64, timeFormat: 512 } as const;
 
 export type ExpressionFunction = readonly [
@@ -23,8 +28,8 @@ export type ExpressionFunction = readonly [
 ];
 
 /**
- * Returns a part of a text. V8 makes a slice that keeps the whole text alive, while the budget counts only the part. So a short part of a
- * long text is copied.
+ * Returns a part of a text. V8 makes a slice that keeps the whole text alive, while the budget counts only the part. So
+ * a short part of a long text is copied.
  */
 function partOf(text: string, start: number, end: number): string {
   const part = text.slice(start, end);
@@ -71,12 +76,16 @@ function numberFor(value: Value, user: string): number {
   return n;
 }
 
-/** Returns how often `part` occurs, also overlapping. The method of Knuth, Morris and Pratt takes linear time, unlike `indexOf`. */
+/**
+ * Returns how often `part` occurs, also overlapping. The method of Knuth, Morris and Pratt takes linear time, unlike
+ * `indexOf`.
+ */
 function contains(whole: Value, part: Value): number {
   const [text, wanted] = [asText(whole, 'contains'), asText(part, 'contains')];
   if (wanted === '') return text.length + 1;
   if (wanted.length > text.length) return 0;
-  // Entry i is the length of the longest start of `wanted` with which its first i characters end, without being all of them.
+  // Entry i is the length of the longest start of `wanted` with which its first i characters end, without being all of
+  // them.
   const borders = new Int32Array(wanted.length + 1);
   const advanced = (matched: number, code: number): number => {
     while (matched > 0 && wanted.charCodeAt(matched) !== code) matched = borders[matched];

@@ -1,4 +1,7 @@
-/** Reads the arguments of FT.AGGREGATE behind the query, and makes the stages. Expressions are parsed last, because PARAMS may follow them. */
+/**
+ * Reads the arguments of FT.AGGREGATE behind the query, and makes the stages. Expressions are parsed last, because
+ * PARAMS may follow them.
+ */
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';

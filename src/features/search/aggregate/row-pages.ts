@@ -1,5 +1,6 @@
 /**
- * Rows in the form of a reply. They are kept in pages, so that a cursor can store them and any thread can send them without decoding.
+ * Rows in the form of a reply. They are kept in pages, so that a cursor can store them and any thread can send them
+ * without decoding.
  *
  *   page   for each row: | its length, 4 bytes | its reply |
  */
@@ -7,7 +8,10 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 
 export const LENGTH_BYTES = 4;
 
-/** Copies up to `maxRows` rows from the start of a page to `reply`. Returns their number, and the bytes of the page that they took. */
+/**
+ * Copies up to `maxRows` rows from the start of a page to `reply`. Returns their number, and the bytes of the page that
+ * they took.
+ */
 export function copyRows(page: Buffer, maxRows: number, reply: ReplyWriter): [rows: number, bytes: number] {
   let [rows, at] = [0, 0];
   for (; rows < maxRows && at < page.length; rows++) {

@@ -7,7 +7,9 @@ import { numberOf } from '../words.ts';
 export type Value = number | string | null | readonly Value[];
 
 export interface Row {
-  /** The key of its document, or the name of its group. It decides ties, so that an order does not depend on the shards. */
+  /**
+   * The key of its document, or the name of its group. It decides ties, so that an order does not depend on the shards.
+   */
   readonly id: string;
   readonly values: Map<string, Value>;
 }

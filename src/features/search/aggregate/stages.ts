@@ -176,7 +176,10 @@ export class Pipeline {
     this.emit = emit;
   }
 
-  /** True if a LIMIT before all sorting and grouping has its rows, so that no further row changes them. `LIMIT 0 0` counts all rows. */
+  /**
+   * True if a LIMIT before all sorting and grouping has its rows, so that no further row changes them. `LIMIT 0 0`
+   * counts all rows.
+   */
   get isSatisfied(): boolean {
     const first = this.stages.find((stage) => stage.rest !== undefined || stage instanceof LimitStage);
     return first instanceof LimitStage && first.end > 0 && first.seen >= first.end;

@@ -1,4 +1,7 @@
-/** Times as texts, with the directives of strftime and strptime in the C locale. Times are unix seconds, and texts are in UTC. */
+/**
+ * Times as texts, with the directives of strftime and strptime in the C locale. Times are unix seconds, and texts are
+ * in UTC.
+ */
 import { SearchError } from '../search-error.ts';
 
 export const ISO_FORMAT = '%FT%TZ';
@@ -74,7 +77,10 @@ const NUMBERS: Readonly<Record<string, readonly [digits: number, min: number, ma
   S: [2, 0, 60],
 };
 
-/** Returns unix seconds, or null if the text does not begin as the format says. Parts that the format lacks are those of 1970-01-01. */
+/**
+ * Returns unix seconds, or null if the text does not begin as the format says. Parts that the format lacks are those of
+ * 1970-01-01.
+ */
 export function parseTime(text: string, format: string): number | null {
   const found: Record<string, number> = { Y: 1970, m: 1, d: 1, H: 0, M: 0, S: 0 };
   let rest = text.slice(0, 16 * MAX_FORMAT_LENGTH);

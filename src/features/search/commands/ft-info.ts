@@ -15,7 +15,9 @@ const TAG_BYTES = 80;
 /** A term of a document takes about this much in its block and in the postings. */
 const POSTING_BYTES = 9;
 
-/** Clients read this reply by position, so the names and their order are those of Redis. What Skein does not have is 0. */
+/**
+ * Clients read this reply by position, so the names and their order are those of Redis. What Skein does not have is 0.
+ */
 export function* ftInfo(call: SearchCall): Steps {
   const { index, reply } = call;
   const sums = { documents: 0, numbers: 0, terms: 0, postings: 0, failures: 0, vectorBytes: 0, keyBytes: 0 };

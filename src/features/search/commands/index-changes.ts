@@ -37,7 +37,10 @@ export function* takeChangedKeys(ctx: CommandContext): Steps {
   }
 }
 
-/** Lets `create` store the definition of an index, whose parts then begin empty and complete (SKIPINITIALSCAN). All latches must be held. */
+/**
+ * Lets `create` store the definition of an index, whose parts then begin empty and complete (SKIPINITIALSCAN). All
+ * latches must be held.
+ */
 export function createEmpty(ctx: CommandContext, name: string, create: () => void): void {
   const { store } = ctx.scripting!;
   const all = ctx.spaces.map(({ shard }) => indexesOf(ctx, shard));
@@ -52,7 +55,10 @@ export function createEmpty(ctx: CommandContext, name: string, create: () => voi
   }
 }
 
-/** Deletes the keys of the documents of the index in `args`, if it exists, each with a record of its own. Throws SearchError. */
+/**
+ * Deletes the keys of the documents of the index in `args`, if it exists, each with a record of its own. Throws
+ * SearchError.
+ */
 export function* deleteDocuments(ctx: CommandContext, args: Args): Steps {
   const { server } = ctx.session!;
   checkAllShards(ctx);

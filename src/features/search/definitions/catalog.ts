@@ -1,6 +1,6 @@
 /**
- * The indexes and their aliases, as one thread sees them. Each index is one definition of the shared store (src/storage/keyspace/definitions.ts),
- * whose records are its FT.CREATE and an FT.ALIASADD for each alias.
+ * The indexes and their aliases, as one thread sees them. Each index is one definition of the shared store
+ * (src/storage/keyspace/definitions.ts), whose records are its FT.CREATE and an FT.ALIASADD for each alias.
  */
 import { createHash } from 'node:crypto';
 import type { ScriptStore } from '../../../engine/scripting/script-store.ts';

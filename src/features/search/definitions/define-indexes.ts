@@ -1,6 +1,7 @@
 /**
- * The commands that change definitions. They run under all latches and are recorded in all journals as one transaction; a replay uses the
- * records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it replaces and never refuses.
+ * The commands that change definitions. They run under all latches and are recorded in all journals as one transaction;
+ * a replay uses the records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it
+ * replaces and never refuses.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
@@ -64,7 +65,10 @@ function checkSize(ctx: CommandContext, name: string, words: readonly string[]):
   if (ctx.scripting!.store.definitionBytes > MAX_CATALOG_BYTES) throw new SearchError(NO_ROOM);
 }
 
-/** Checks that each thread can keep a client's new definitions. They add `bytes` to its heap, now and after each restart. */
+/**
+ * Checks that each thread can keep a client's new definitions. They add `bytes` to its heap, now and after each
+ * restart.
+ */
 function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
   if (!ctx.isRecord && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
     throw new SearchError(NO_ROOM);
@@ -89,7 +93,10 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   return words;
 });
 
-/** An index that skips the keys so far must not get those whose changes still wait. Most of them are read here, outside of the last step. */
+/**
+ * An index that skips the keys so far must not get those whose changes still wait. Most of them are read here, outside
+ * of the last step.
+ */
 export function* createSteps(ctx: CommandContext): Steps<true> {
   yield* takeChangedKeys(ctx);
   return true;

@@ -1,4 +1,6 @@
-/** Finds the indexes that have a key, in a time that does not grow with the number of the others. All texts are latin1. */
+/**
+ * Finds the indexes that have a key, in a time that does not grow with the number of the others. All texts are latin1.
+ */
 
 interface Prefix<Owner> {
   readonly text: string;

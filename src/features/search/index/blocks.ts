@@ -1,4 +1,6 @@
-/** Words and doubles in the blocks of an index's arena. Nothing captures that arena, so changes need no announcement. */
+/**
+ * Words and doubles in the blocks of an index's arena. Nothing captures that arena, so changes need no announcement.
+ */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 
@@ -45,7 +47,9 @@ export class Blocks {
     return block === 0 ? 0 : this.arena.blockBytes(block) >> 2;
   }
 
-  /** Moves the contents of a block, which may be 0, to a new one of `words` words, as far as they fit. The rest is zero. */
+  /**
+   * Moves the contents of a block, which may be 0, to a new one of `words` words, as far as they fit. The rest is zero.
+   */
   resized(block: number, words: number): number {
     const next = this.arena.allocateZeroed(words * 4);
     if (block === 0) return next;

@@ -48,7 +48,10 @@ export class Contents {
     for (const { texts } of this.texts) for (const text of texts) this.textBytes += text.length + 1;
   }
 
-  /** Adds the digest of long texts to the numbers, so that a change of other fields need not split them again. `salt` must be secret. */
+  /**
+   * Adds the digest of long texts to the numbers, so that a change of other fields need not split them again. `salt`
+   * must be secret.
+   */
   addDigest(salt: number): void {
     if (this.textBytes < MIN_DIGESTED_BYTES) return;
     const hash = createHash('sha1').update(String(salt));

@@ -1,5 +1,6 @@
 /**
- * The terms of one part: words, tags, and marks for missing fields. A term is a handle that stays the same while a document has the term.
+ * The terms of one part: words, tags, and marks for missing fields. A term is a handle that stays the same while a
+ * document has the term.
  *
  *   root   | hash table | tree in the order of the bytes | tree of the words by the hash of their stem |
  *   term   | hash | key bytes | postings | hash of the stem, and in its low bits the memory rule plus 1 | key: space in two bytes, then the text |
@@ -69,7 +70,10 @@ export class Dictionary extends Blocks {
     return this.table.find(this.word(root, ROOT.table), this.hasher.hash(key, 0, keyBytes), key, 0, keyBytes);
   }
 
-  /** Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a document, or be dropped. */
+  /**
+   * Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a
+   * document, or be dropped.
+   */
   add(root: number, space: number, text: string, rule: number): number {
     const { arena, ordered, stems, table } = this;
     const tableRoot = this.word(root, ROOT.table);
@@ -151,7 +155,10 @@ export class Dictionary extends Blocks {
     return terms;
   }
 
-  /** Returns up to `max` terms of a space that begin with `prefix`, in the order of their bytes, from the text `first` on. */
+  /**
+   * Returns up to `max` terms of a space that begin with `prefix`, in the order of their bytes, from the text `first`
+   * on.
+   */
   withPrefix(root: number, space: number, prefix: string, max: number, first = prefix): number[] {
     const { ordered } = this;
     const terms: number[] = [];
@@ -166,7 +173,10 @@ export class Dictionary extends Blocks {
     return terms;
   }
 
-  /** Frees a dictionary that is no longer used, about `budget` buckets or leaves at a time. Returns false when the root is freed, too. */
+  /**
+   * Frees a dictionary that is no longer used, about `budget` buckets or leaves at a time. Returns false when the root
+   * is freed, too.
+   */
   releaseStep(root: number, budget: number): boolean {
     const releaseTerm = (term: number): void => {
       this.postings.release(this.postingsOf(term));

@@ -30,8 +30,8 @@ export class DocumentTerms {
   }
 
   /**
-   * Yields after about each `stepBytes` bytes. Each term that a step adds to `counts` must get the document, or be passed to `dropUnused`,
-   * before the latch is released.
+   * Yields after about each `stepBytes` bytes. Each term that a step adds to `counts` must get the document, or be
+   * passed to `dropUnused`, before the latch is released.
    */
   *split(all: readonly FieldTexts[], stepBytes: number): Generator<void, void, void> {
     let left = stepBytes;

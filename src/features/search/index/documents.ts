@@ -5,8 +5,9 @@
  *   | for each number, two Float64: field, value | for each term and field, ascending: the term | for each of these, 16 bits: count and field |
  *   | only for JSON, for each vector: field, and the handle of a block with its numbers; then -1 |
  *
- * The word `terms` also says how many of the 16 bits the field takes. A count ends at what the others can hold: 4,095 with 16 fields, 63 with 1,024.
- * A key that cannot be indexed has a block with the length FAILED, and no terms or numbers.
+ * The word `terms` also says how many of the 16 bits the field takes. A count ends at what the others can hold: 4,095
+ * with 16 fields, 63 with 1,024. A key that cannot be indexed has a block with the length FAILED, and no terms or
+ * numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { NotedKey } from '../../../storage/keyspace/key-index.ts';
@@ -171,7 +172,10 @@ export class Documents extends Blocks {
     return at < this.termsEnd(doc) && this.word(doc, at) === term;
   }
 
-  /** Visits the terms that `doc` has and `other` lacks, each once, also if several fields have it. Either block may be 0. */
+  /**
+   * Visits the terms that `doc` has and `other` lacks, each once, also if several fields have it. Either block may be
+   * 0.
+   */
   eachTermNotIn(doc: number, other: number, visit: (term: number) => void): void {
     if (doc === 0) return;
     const otherEnd = other && this.termsEnd(other);

@@ -1,13 +1,16 @@
 /**
- * The document of a part whose terms are being replaced in steps, because it is long. A part has at most one such draft.
+ * The document of a part whose terms are being replaced in steps, because it is long. A part has at most one such
+ * draft.
  *
  *   draft   | number of the document | phase | count | terms … |
  *
- * While its text is split, queries see the old block of the document. Each new term already gets the document into its postings, which keeps the
- * term alive between the steps. Then the new block replaces the old one, and the postings that it does not need are removed.
- * Only the list of these terms is shared. Each thread that works on a draft splits the text by itself, and the first to finish installs its block.
+ * While its text is split, queries see the old block of the document. Each new term already gets the document into its
+ * postings, which keeps the term alive between the steps. Then the new block replaces the old one, and the postings
+ * that it does not need are removed. Only the list of these terms is shared. Each thread that works on a draft splits
+ * the text by itself, and the first to finish installs its block.
  *
- * Invariant 1: the postings that have the document are those of the terms in its block or in this list. The list has no term twice.
+ * Invariant 1: the postings that have the document are those of the terms in its block or in this list. The list has no
+ *              term twice.
  */
 import type { IndexPart } from './index-part.ts';
 import { PART } from './part-layout.ts';
@@ -88,7 +91,10 @@ export class Draft {
     tools.setWord(this.block, DRAFT.phase, phase);
   }
 
-  /** Takes up to `max` terms off the list, and removes the postings that `doc`, the present block, does not need. Closes the draft after the last. */
+  /**
+   * Takes up to `max` terms off the list, and removes the postings that `doc`, the present block, does not need. Closes
+   * the draft after the last.
+   */
   clean(doc: number, max: number): void {
     const { part, block, number } = this;
     const { tools } = part;

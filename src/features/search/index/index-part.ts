@@ -1,11 +1,13 @@
 /**
- * What one index has in one shard. Its state is a block (PART, PART_F64) in the shard's index arena; each thread has an object of its own over it.
- * A key keeps its document number while it exists, and numbers are used again. All methods need the shard's latch.
+ * What one index has in one shard. Its state is a block (PART, PART_F64) in the shard's index arena; each thread has an
+ * object of its own over it. A key keeps its document number while it exists, and numbers are used again. All methods
+ * need the shard's latch.
  *
- * Invariant 1: the postings of a term have exactly the numbers of the documents whose blocks have the term. The same holds for the trees of
- *              numbers and of expiry times. Only the document of the draft (draft.ts) can be in more postings.
- * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and may be repeated.
- *              Without memory it removes the document and marks the part as incomplete.
+ * Invariant 1: the postings of a term have exactly the numbers of the documents whose blocks have the term. The same
+ *              holds for the trees of numbers and of expiry times. Only the document of the draft (draft.ts) can be in
+ *              more postings.
+ * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and
+ *              may be repeated. Without memory it removes the document and marks the part as incomplete.
  */
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
@@ -28,14 +30,19 @@ import { TermCounts } from './term-counts.ts';
 
 /** `slots` is one block, which limits the documents of a part to 8 million. */
 const MAX_SLOT_WORDS = 2 ** 24 - 2 ** 16;
-/** What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires. */
+/**
+ * What is kept of a key that cannot be indexed. It needs a number, because it may become valid when a field expires.
+ */
 const UNFIT: Indexed = { texts: [], textBytes: 0, numbers: [], vectors: new Map(), digest: Number.NaN };
 /** It holds the number of a draft's document before the first version, and after the last. */
 const PLACEHOLDER: Indexed = { ...UNFIT };
 const GONE: Version = { contents: PLACEHOLDER, expiry: Number.POSITIVE_INFINITY };
 /** A document with more text, or whose old version has more terms, is indexed in steps. */
 const LONG = { textBytes: 8192, terms: 1024 } as const;
-/** About what the shared tables and trees take for each item. Memory rules count this, besides the blocks of documents and terms. */
+/**
+ * About what the shared tables and trees take for each item. Memory rules count this, besides the blocks of documents
+ * and terms.
+ */
 const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 32 } as const;
 const WORK_PER_TEXT_BYTE = 16;
 const DRAFT_STEP = { textBytes: 1024, terms: 128 } as const;
@@ -179,7 +186,10 @@ export class IndexPart {
     return this.tools.table.count(this.get(PART.keys)) - this.get(PART.documents) - placeholders;
   }
 
-  /** Returns the key that was last found unfit for the index, and why. Returns null if it has been repaired or deleted since. */
+  /**
+   * Returns the key that was last found unfit for the index, and why. Returns null if it has been repaired or deleted
+   * since.
+   */
   lastFailure(nowMs: number): { key: string; error: string } | null {
     const { docs, ks } = this.tools;
     const doc = this.get(PART.lastFailed) && this.slotAt(this.get(PART.lastFailed) - 1);
@@ -242,8 +252,8 @@ export class IndexPart {
   }
 
   /**
-   * The key must be covered, and its bytes must not be those of a document's block. The draft must be closed. For a long document this only
-   * opens it, and the work is left to `splitDraft` and `cleanDraft`.
+   * The key must be covered, and its bytes must not be those of a document's block. The draft must be closed. For a
+   * long document this only opens it, and the work is left to `splitDraft` and `cleanDraft`.
    */
   reindex(key: Key, nowMs: number): void {
     const old = this.find(key);
@@ -251,7 +261,10 @@ export class IndexPart {
     if (!(this.isLong(old, version.contents) && this.openDraft(key, old))) this.apply(key, version);
   }
 
-  /** Reads the key of the draft, and installs its new block. Each step needs the latch, and that the same draft is still splitting. */
+  /**
+   * Reads the key of the draft, and installs its new block. Each step needs the latch, and that the same draft is still
+   * splitting.
+   */
   *splitDraft(nowMs: number): Generator<void, void, void> {
     const { draft } = this;
     const { docs } = this.tools;
@@ -322,7 +335,8 @@ export class IndexPart {
       const contents = this.read(reader);
       if (typeof contents === 'string') return { contents: UNFIT, expiry };
       contents.addDigest(key.hash);
-      // This stands for the splitting that follows. That of a long text has steps of its own, or at least ends this one.
+      // This stands for the splitting that follows. That of a long text has steps of its own, or at least ends this
+      // one.
       budget.needsPause(Math.min(contents.textBytes, LONG.textBytes) * WORK_PER_TEXT_BYTE);
       return { contents, expiry };
     });
@@ -358,7 +372,10 @@ export class IndexPart {
     docs.release(doc);
   }
 
-  /** Replaces the block `old`, which may be 0, in one piece. Returns false, and changes no document, if there is no memory. */
+  /**
+   * Replaces the block `old`, which may be 0, in one piece. Returns false, and changes no document, if there is no
+   * memory.
+   */
   private put(key: Key, old: number, version: Version): boolean {
     const { dictionary, docs } = this.tools;
     const { contents } = version;
@@ -382,7 +399,10 @@ export class IndexPart {
     return true;
   }
 
-  /** Reserves memory for the new block of a key. Beyond a limit of memory only a document that does not grow gets it, as after HDEL or EXPIRE. */
+  /**
+   * Reserves memory for the new block of a key. Beyond a limit of memory only a document that does not grow gets it, as
+   * after HDEL or EXPIRE.
+   */
   private reserve(key: Key, old: number, contents: Indexed, terms: number, postingsBytes: number): boolean {
     const { tools } = this;
     const { docs } = tools;
@@ -391,7 +411,10 @@ export class IndexPart {
     return tools.arena.reserve(...this.growthBytes(key, contents, terms, postingsBytes));
   }
 
-  /** Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a document, or go to `dropIfUnused`. */
+  /**
+   * Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a
+   * document, or go to `dropIfUnused`.
+   */
   addTerm(space: number, text: string, rule: number): number {
     const { tools } = this;
     const term = tools.hasRoom(rule) ? tools.dictionary.add(this.get(PART.dictionary), space, text, rule) : 0;
@@ -500,7 +523,10 @@ export class IndexPart {
     return end - 1;
   }
 
-  /** Stores the rounded vectors. For JSON it also copies their numbers, because parsing them again would be slow, and returns those blocks. */
+  /**
+   * Stores the rounded vectors. For JSON it also copies their numbers, because parsing them again would be slow, and
+   * returns those blocks.
+   */
   private putVectors(number: number, contents: Indexed): number[] {
     const { rows } = this.tools;
     const copies: number[] = [];

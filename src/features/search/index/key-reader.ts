@@ -51,7 +51,10 @@ export class KeyReader {
     this.nowMs = nowMs;
   }
 
-  /** Returns the unix ms at which the key or one of its live fields expires next, or Infinity. Returns 0 if the key is gone by then. */
+  /**
+   * Returns the unix ms at which the key or one of its live fields expires next, or Infinity. Returns 0 if the key is
+   * gone by then.
+   */
   nextExpiry(): number {
     const { ks, entry, nowMs } = this;
     const own = ks.expiryOf(entry) < 0 ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
@@ -120,7 +123,10 @@ export class KeyReader {
     return true;
   }
 
-  /** Returns a field of the hash, or the first match of the JSON path, as a reply shows it. Throws SearchError and JsonError. */
+  /**
+   * Returns a field of the hash, or the first match of the JSON path, as a reply shows it. Throws SearchError and
+   * JsonError.
+   */
   text(name: string, jsonPath: Path | null): string | null {
     if (jsonPath === null) {
       const hashes = this.loadHashValue(name);

@@ -27,7 +27,10 @@ export const PART = {
   /** The block of its draft (draft.ts) or 0, and the number of drafts so far. */
   draft: 22,
   drafts: 23,
-  /** Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is needed. */
+  /**
+   * Two words for each field: the root of its tree of numbers, and that of its rows of vectors. Each is 0 until it is
+   * needed.
+   */
   fields: 24 + 2 * MAX_RULES,
 } as const;
 /** From `ruleBytes` on it has the bytes that it has charged to each memory rule. */

@@ -1,10 +1,12 @@
 /**
- * The parts of all indexes in one shard. They are derived from the definitions and the keys, and `follow` brings them in line with both.
+ * The parts of all indexes in one shard. They are derived from the definitions and the keys, and `follow` brings them
+ * in line with both.
  *
  *   KeyIndex.root   | first part | first dropped part | Float64: signature of the catalog that the parts follow | last serial number |
  *                   | 1 if a part may need building | Float64: id of the part that has opened the last draft | 1 if a part found no memory |
  *
- * All methods need the shard's latch, and draw from the budget of the context. Their cost follows the parts that have a key, not all parts.
+ * All methods need the shard's latch, and draw from the budget of the context. Their cost follows the parts that have a
+ * key, not all parts.
  */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -73,7 +75,9 @@ export class ShardIndexes {
     return this.parts.get(id);
   }
 
-  /** Creates the parts of new indexes, and drops those of others. After a reset of the KeyIndex all parts begin anew. */
+  /**
+   * Creates the parts of new indexes, and drops those of others. After a reset of the KeyIndex all parts begin anew.
+   */
   follow(): void {
     const { keys, tools } = this;
     const catalog = (this.catalog = catalogOf(this.store));
@@ -196,8 +200,9 @@ export class ShardIndexes {
   }
 
   /**
-   * Reindexes the oldest of the changed keys in some of its parts, or continues a draft that must be done first. There must be a changed key. The
-   * parts go by their serial numbers, which all threads agree on, so the last one that is done says where to go on.
+   * Reindexes the oldest of the changed keys in some of its parts, or continues a draft that must be done first. There
+   * must be a changed key. The parts go by their serial numbers, which all threads agree on, so the last one that is
+   * done says where to go on.
    */
   takeChangedKey(nowMs: number): void {
     if (this.continueDraft(nowMs)) return;
@@ -218,7 +223,10 @@ export class ShardIndexes {
     this.tools.setWord(this.keys.root, ROOT.mayBuild, 1);
   }
 
-  /** Indexes more keys, until `isLate` says so, for parts that are being built and have the same cursor. They share one scan. */
+  /**
+   * Indexes more keys, until `isLate` says so, for parts that are being built and have the same cursor. They share one
+   * scan.
+   */
   buildSome(parts: readonly IndexPart[], nowMs: number, isLate: () => boolean): void {
     if (this.continueDraft(nowMs)) return;
     const group = new Set(parts);
@@ -299,7 +307,10 @@ export class ShardIndexes {
     this.tools.setDouble(part.block, PART_F64.lastUseMs, uptimeMs);
   }
 
-  /** Returns when a query has last used an index, or else when it was built, as an uptime. It is Infinity if that is not known yet. */
+  /**
+   * Returns when a query has last used an index, or else when it was built, as an uptime. It is Infinity if that is not
+   * known yet.
+   */
   lastUseMs(id: number): number {
     this.follow();
     return this.part(id)?.getDouble(PART_F64.lastUseMs) || Number.POSITIVE_INFINITY;

@@ -1,4 +1,7 @@
-/** Splits texts into words and tags. All texts are latin1, so a letter beyond ASCII is several characters, all of which belong to words. */
+/**
+ * Splits texts into words and tags. All texts are latin1, so a letter beyond ASCII is several characters, all of which
+ * belong to words.
+ */
 import { stem } from 'porter2';
 import { type Field, lowerCase } from '../definitions/schema.ts';
 
@@ -16,8 +19,9 @@ export const IS_WORD_BYTE = Uint8Array.from(
 export type TermVisitor = (text: string, start: number, end: number) => void;
 
 /**
- * Visits the words of a text in lower case that begin in [from, to), with the stop words. A backslash makes the next character part of the word.
- * `to` is at most the length plus 1. Returns the `from` of the next call, which is beyond the length at the end.
+ * Visits the words of a text in lower case that begin in [from, to), with the stop words. A backslash makes the next
+ * character part of the word. `to` is at most the length plus 1. Returns the `from` of the next call, which is beyond
+ * the length at the end.
  */
 export function eachWordRange(text: string, from: number, to: number, visit: TermVisitor): number {
   let at = from;

@@ -12,7 +12,10 @@ import type { Query, VectorQuery } from './syntax.ts';
 /** What a hit and each of its fields take in the heap, besides their texts. */
 const HIT_BYTES = 320;
 const FIELD_BYTES = 96;
-/** A step copies the fields of at most about this many hits. It cannot end among them, so they wait for its end only if they are few and plain. */
+/**
+ * A step copies the fields of at most about this many hits. It cannot end among them, so they wait for its end only if
+ * they are few and plain.
+ */
 const LOADS_PER_STEP = 64;
 const FEW_FIELDS = 16;
 const SORTED_PER_STEP = 1024;
@@ -35,8 +38,8 @@ export interface Hit {
 }
 
 /**
- * A field of the schema or a distance, with a direction. Hits without the value come last. Ties go by key in the same direction: LangGraph
- * sorts its checkpoints by a time in milliseconds, and their keys ascend within one.
+ * A field of the schema or a distance, with a direction. Hits without the value come last. Ties go by key in the same
+ * direction: LangGraph sorts its checkpoints by a time in milliseconds, and their keys ascend within one.
  */
 export interface HitOrder {
   readonly by: Field | VectorQuery;
@@ -92,8 +95,8 @@ function load(
 }
 
 /**
- * Gives `take` each hit, in no certain order, except that those of KNN come nearest first. It may run under a latch, so it must be quick, and it
- * reserves what it keeps.
+ * Gives `take` each hit, in no certain order, except that those of KNN come nearest first. It may run under a latch, so
+ * it must be quick, and it reserves what it keeps.
  */
 export function* eachHit(call: SearchCall, query: Query, wanted: HitContents, take: (hit: Hit) => void): Steps {
   if (query.nearest !== null) {
@@ -121,7 +124,10 @@ export function* eachHit(call: SearchCall, query: Query, wanted: HitContents, ta
   yield* new ShardWalk(call, query, sink, wanted.withScores).run();
 }
 
-/** Returns the number of matches, and the first `count` of them. Without an order, the nearest or those with the highest scores come first. */
+/**
+ * Returns the number of matches, and the first `count` of them. Without an order, the nearest or those with the highest
+ * scores come first.
+ */
 export function* bestHits(
   call: SearchCall,
   query: Query,
@@ -147,7 +153,10 @@ export function* bestHits(
   return { total, hits: hits.slice(0, count) };
 }
 
-/** Returns the hits in their order. A key that was deleted and created again during the query may have come twice, and stays once. */
+/**
+ * Returns the hits in their order. A key that was deleted and created again during the query may have come twice, and
+ * stays once.
+ */
 function* drain(heap: Nearest<Candidate>): Steps<Candidate[]> {
   const hits: Candidate[] = [];
   const keys = new Set<string>();

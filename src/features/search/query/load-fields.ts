@@ -13,7 +13,10 @@ export interface LoadedField {
   readonly jsonPath: Path | null;
 }
 
-/** `nameOrPath` is a field of the schema, another field of the hashes, or a JSON path. Throws SearchError if a path is wrong. */
+/**
+ * `nameOrPath` is a field of the schema, another field of the hashes, or a JSON path. Throws SearchError if a path is
+ * wrong.
+ */
 export function fieldToLoad({ index, budget }: SearchCall, nameOrPath: string, name = nameOrPath): LoadedField {
   const field = index.field(nameOrPath);
   if (field !== undefined) return { name, source: field.path, jsonPath: field.jsonPath };

@@ -1,6 +1,6 @@
 /**
- * The nodes of a query, bound to the terms of one part. A matcher is valid until the part changes. Its `test` decides, from the block of a
- * document; `collect` only says which documents are worth a test.
+ * The nodes of a query, bound to the terms of one part. A matcher is valid until the part changes. Its `test` decides,
+ * from the block of a document; `collect` only says which documents are worth a test.
  */
 
 import type { Budget } from '../../../engine/api/budget.ts';
@@ -15,7 +15,10 @@ import { eachWord } from '../index/tokens.ts';
 import type { CircleNode, Node, PatternNode, RangeNode, Scope, VectorQuery, WordNode } from './syntax.ts';
 
 export interface Matcher {
-  /** The most documents that `collect` gives in all. If it is Infinity, each document must be tested, and `collect` must not be called. */
+  /**
+   * The most documents that `collect` gives in all. If it is Infinity, each document must be tested, and `collect` must
+   * not be called.
+   */
   readonly size: number;
   /** Appends numbers in [from, to), among which are those of all matches, in any order and perhaps repeated. */
   collect(from: number, to: number, out: number[]): void;

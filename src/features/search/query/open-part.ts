@@ -33,8 +33,8 @@ export function partOf(call: SearchCall, shard: number): IndexPart {
 }
 
 /**
- * Takes the shard's latch, and returns the part once it has all writes so far: it is built, the keys that have changed until now are read, and
- * what has expired is removed. The latch is held until the caller's next `yield`.
+ * Takes the shard's latch, and returns the part once it has all writes so far: it is built, the keys that have changed
+ * until now are read, and what has expired is removed. The latch is held until the caller's next `yield`.
  */
 export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> {
   yield shard;
@@ -66,7 +66,10 @@ export function* currentPart(call: SearchCall, shard: number): Steps<IndexPart> 
   }
 }
 
-/** Ends a step that has indexed keys. The next one holds the same latch, and begins when evictions have caught up. Throws SearchError. */
+/**
+ * Ends a step that has indexed keys. The next one holds the same latch, and begins when evictions have caught up.
+ * Throws SearchError.
+ */
 export function* pause(ctx: CommandContext, indexes: ShardIndexes, uptimeMs: () => number): Steps {
   const endMs = uptimeMs() + EVICTION_TIMEOUT_MS;
   yield indexes.shard;

@@ -1,6 +1,7 @@
 /**
- * Parses the query of FT.SEARCH and FT.AGGREGATE. In dialect 2 a space binds more tightly than `|`, and `-`, `~` and `@field:` apply to one
- * operand. In dialect 1 `|` binds more tightly, and those three also apply to the plain words behind their operand.
+ * Parses the query of FT.SEARCH and FT.AGGREGATE. In dialect 2 a space binds more tightly than `|`, and `-`, `~` and
+ * `@field:` apply to one operand. In dialect 1 `|` binds more tightly, and those three also apply to the plain words
+ * behind their operand.
  *
  * A stop word has no node, so methods return null for what has only stop words.
  */
@@ -213,7 +214,10 @@ class QueryParser {
     return field;
   }
 
-  /** Returns the field if it is indexed with this type. Otherwise dialect 1 returns null, for no hits, and dialect 2 throws. */
+  /**
+   * Returns the field if it is indexed with this type. Otherwise dialect 1 returns null, for no hits, and dialect 2
+   * throws.
+   */
   private fieldOfType(name: string, type: FieldType): Field | null {
     const field = this.isOld ? this.index.field(name) : this.knownField(name);
     if (field?.type === type && !field.flags.has('NOINDEX')) return field;

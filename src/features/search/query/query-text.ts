@@ -6,7 +6,10 @@ import { numberOf } from '../words.ts';
 /** All other characters that are not part of words are like spaces. */
 const SYNTAX = '()[]{}|-~*%"@$:;';
 
-/** A parameter can stand for words or tags several times, and each time it is copied. The copies may exceed the parameters by this much. */
+/**
+ * A parameter can stand for words or tags several times, and each time it is copied. The copies may exceed the
+ * parameters by this much.
+ */
 const MAX_REPEATED_BYTES = 64 * 1024;
 
 /** A cursor in one query; `at` is its offset. It bounds the bytes that repeated parameters can add. */

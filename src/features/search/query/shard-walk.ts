@@ -1,8 +1,9 @@
 /**
  * Finds the matches of a query in one shard after the other, in steps. Its place in a shard is a document number.
  *
- * The index may lag behind writes that came after the query. A document that matches all the time also matches in the version that the index has.
- * If its key has changed since, it is reindexed and tested again before it is reported, so each hit is one whole version that matched.
+ * The index may lag behind writes that came after the query. A document that matches all the time also matches in the
+ * version that the index has. If its key has changed since, it is reindexed and tested again before it is reported, so
+ * each hit is one whole version that matched.
  */
 
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
@@ -31,7 +32,10 @@ const REINDEX_NANOS = 50_000;
 const HIT_NANOS = 2000;
 const MIN_SCAN_MICROS = 25;
 
-/** The estimated time that a step of a scan gets. Code that is not yet optimized takes ten times its estimate, so this follows the clock. */
+/**
+ * The estimated time that a step of a scan gets. Code that is not yet optimized takes ten times its estimate, so this
+ * follows the clock.
+ */
 let scanMicros = MIN_SCAN_MICROS;
 
 /** Gets the matches, under the latch of their shard. */

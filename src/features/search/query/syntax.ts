@@ -71,6 +71,9 @@ export interface Query {
   readonly distances: readonly VectorQuery[];
   readonly distanceNames: readonly string[];
   readonly timeoutMs: number;
-  /** The name of a scorer that is not built, or null. It is refused only if scores count, because redis-py names TFIDF in each FT.AGGREGATE. */
+  /**
+   * The name of a scorer that is not built, or null. It is refused only if scores count, because redis-py names TFIDF
+   * in each FT.AGGREGATE.
+   */
   readonly otherScorer: string | null;
 }

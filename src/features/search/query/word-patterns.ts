@@ -19,7 +19,10 @@ export function affixPattern(part: string, isOpenBefore: boolean, isOpenBehind: 
   return { prefix: '', fits: isOpenBehind ? (text) => text.includes(part) : (text) => text.endsWith(part) };
 }
 
-/** Returns the pattern of the words that at most `edits` insertions, deletions or replacements of letters turn into `word`. */
+/**
+ * Returns the pattern of the words that at most `edits` insertions, deletions or replacements of letters turn into
+ * `word`.
+ */
 export function fuzzyPattern(word: string, edits: number): WordPattern {
   if (word.length > 2 * MAX_COMPARED_BYTES) return { prefix: '', fits: () => false };
   const wanted = lettersOf(word);

@@ -1,5 +1,6 @@
 /**
- * Implements cjson.decode. `text` is read from `at` on. C strings end with a zero byte, so that is the end of the text here, too.
+ * Implements cjson.decode. `text` is read from `at` on. C strings end with a zero byte, so that is the end of the text
+ * here, too.
  *
  * Invariant: every byte is visited a constant number of times.
  */
@@ -212,7 +213,10 @@ function matches(pattern: RegExp): boolean {
   return pattern.test(text);
 }
 
-/** Reads a number of few digits, perhaps with a point. The digits and the power of 10 are exact, so the quotient is rounded once. */
+/**
+ * Reads a number of few digits, perhaps with a point. The digits and the power of 10 are exact, so the quotient is
+ * rounded once.
+ */
 function decimal(c: number, expected: string): number {
   const start = c === MINUS ? at + 1 : at;
   let point = -1;

@@ -28,7 +28,9 @@ export function encodeJson(value: LuaValue, settings: JsonSettings): string {
   }
 }
 
-/** Writes a value. `slots` is how much of Lua's C stack is taken: one slot for each table, and another one for a key. */
+/**
+ * Writes a value. `slots` is how much of Lua's C stack is taken: one slot for each table, and another one for a key.
+ */
 function write(value: LuaValue, settings: JsonSettings, depth: number, slots: number): void {
   if (typeof value === 'string') writeString(value);
   else if (typeof value === 'number') writeNumber(value, settings);

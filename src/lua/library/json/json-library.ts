@@ -1,8 +1,8 @@
 /**
  * The library cjson.
  *
- * As in Redis, the table is read-only for scripts, but its settings are not. The engine calls `resetJsonSettings` before each script, so what one
- * script sets does not affect the next.
+ * As in Redis, the table is read-only for scripts, but its settings are not. The engine calls `resetJsonSettings`
+ * before each script, so what one script sets does not affect the next.
  */
 import { badArgument, checkInteger, checkText } from '../../runtime/arguments.ts';
 import type { LuaFunction, LuaValue } from '../../runtime/lua-values.ts';

@@ -1,6 +1,7 @@
 /**
- * A local connection that carries sockets to another thread. Node.js has this for processes (`subprocess.send`) and no public way between
- * threads, so this uses the same handles. Only versions that cannot transfer sockets need it; their handles do not change any more.
+ * A local connection that carries sockets to another thread. Node.js has this for processes (`subprocess.send`) and no
+ * public way between threads, so this uses the same handles. Only versions that cannot transfer sockets need it; their
+ * handles do not change any more.
  */
 import type net from 'node:net';
 import { missingPart } from './fallbacks.ts';

@@ -1,6 +1,7 @@
 /**
- * Lets a TLS socket decrypt into the worker's read buffer. Node.js has this only for sockets that it connects itself (`onread`), so the
- * fields are set in which it keeps buffer and function. Where a version has no such fields, plain `data` events are used.
+ * Lets a TLS socket decrypt into the worker's read buffer. Node.js has this only for sockets that it connects itself
+ * (`onread`), so the fields are set in which it keeps buffer and function. Where a version has no such fields, plain
+ * `data` events are used.
  */
 import { readSync } from 'node:fs';
 import net from 'node:net';
@@ -34,7 +35,10 @@ function fieldsOf(socket: net.Socket): Record<symbol, unknown> {
   return socket as unknown as Record<symbol, unknown>;
 }
 
-/** Makes the socket decrypt into `buffer` and call `onBytes`. Returns false if this version of Node.js does not allow it. */
+/**
+ * Makes the socket decrypt into `buffer` and call `onBytes`. Returns false if this version of Node.js does not allow
+ * it.
+ */
 export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes: number) => boolean): boolean {
   const fields = fieldsOf(socket);
   const handle = handleOf<TlsHandle>(socket);
@@ -54,8 +58,8 @@ export function decryptInto(socket: net.Socket, buffer: Buffer, onBytes: (bytes:
 }
 
 /**
- * Reads and decrypts the bytes that have arrived, without the event loop. Returns the number of bytes in `buf`. The read buffer stays as
- * it is: the command that is running has its arguments there.
+ * Reads and decrypts the bytes that have arrived, without the event loop. Returns the number of bytes in `buf`. The
+ * read buffer stays as it is: the command that is running has its arguments there.
  */
 export function decryptNow(socket: net.Socket, buf: Buffer): number {
   const handle = handleOf(socket) as TlsHandle | null;

@@ -7,7 +7,9 @@ interface SocketHandle {
   close(): void;
 }
 
-/** Node's cluster module binds and listens with these members. The first returns a negative error number if it fails. */
+/**
+ * Node's cluster module binds and listens with these members. The first returns a negative error number if it fails.
+ */
 interface NetInternals {
   _createServerHandle?(path: string, port: -1, addressType: -1): SocketHandle | number;
 }

@@ -1,9 +1,10 @@
 /**
  * Writes to the handle behind a socket, without Node's stream layer.
  *
- * Handles are not public and differ between versions of Node.js. Up to some 26.x the caller makes a request object, whose class is not
- * exported either. Later versions make the request themselves, but only if the kernel does not take all bytes at once. The first write of a
- * thread goes through the stream and shows which version this is (`learnFrom`). With any other kind of handle, `writeDirectly` stays null.
+ * Handles are not public and differ between versions of Node.js. Up to some 26.x the caller makes a request object,
+ * whose class is not exported either. Later versions make the request themselves, but only if the kernel does not take
+ * all bytes at once. The first write of a thread goes through the stream and shows which version this is (`learnFrom`).
+ * With any other kind of handle, `writeDirectly` stays null.
  */
 import type { Socket } from 'node:net';
 import { fallbacksInUse } from './fallbacks.ts';
@@ -32,7 +33,9 @@ export interface WriteHandle {
 /** Returns 0 if the kernel took all bytes, an error number below 0, or the request of a write in progress. */
 type Write = (handle: WriteHandle, bytes: Uint8Array) => number | WriteRequest;
 
-/** The function that writes to a handle, or null until the first write has shown how this version of Node.js does it. */
+/**
+ * The function that writes to a handle, or null until the first write has shown how this version of Node.js does it.
+ */
 export let writeDirectly: Write | null = null;
 
 /** Returns the socket's handle, or null if it is closed or must be written through its stream. */

@@ -14,8 +14,8 @@ export interface DialOptions {
 }
 
 /**
- * Connects from `bind-source-addr`, because the other side takes the source for this server's address unless one is announced. Throws if the
- * port or the certificates are invalid; later errors are events of the socket.
+ * Connects from `bind-source-addr`, because the other side takes the source for this server's address unless one is
+ * announced. Throws if the port or the certificates are invalid; later errors are events of the socket.
  */
 export function dial(
   settings: SettingsStore,

@@ -50,7 +50,10 @@ interface Request {
   reject(error: RespLinkError): void;
 }
 
-/** Connects when it is created, and pipelines commands. After its first error or timeout it is closed, and all calls reject. */
+/**
+ * Connects when it is created, and pipelines commands. After its first error or timeout it is closed, and all calls
+ * reject.
+ */
 export class RespLink {
   /** The link fails if it waits this long for a reply and no bytes move. */
   timeoutMs: number;
@@ -93,17 +96,25 @@ export class RespLink {
     this.socket.on('data', onData).on('error', onError).on('end', onEnd);
   }
 
-  /** Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with RespLinkError. Calls may overlap. */
+  /**
+   * Sends a command, and returns the reply without its CRLF, such as '+OK', ':3' or '-ERR …'. Rejects with
+   * RespLinkError. Calls may overlap.
+   */
   async call(...words: Words): Promise<string> {
     return (await this.pipeline([words]))[0];
   }
 
-  /** Like `call`, for a command that may also reply with a bulk string of up to 64 KiB. That is returned as '$' and its text. */
+  /**
+   * Like `call`, for a command that may also reply with a bulk string of up to 64 KiB. That is returned as '$' and its
+   * text.
+   */
   async callForText(...words: Words): Promise<string> {
     return (await this.send([words], true))[0];
   }
 
-  /** Sends several commands like `call`. Long buffers are not copied, and must not change until the replies are there. */
+  /**
+   * Sends several commands like `call`. Long buffers are not copied, and must not change until the replies are there.
+   */
   pipeline(commands: readonly Words[]): Promise<string[]> {
     return this.send(commands, false);
   }

@@ -2,7 +2,10 @@
 import { type ServerContext, Session } from '../../../engine/api/session/session.ts';
 import type { PackedSession } from '../../threads/routing-messages.ts';
 
-/** Copies all fields with plain values, so a new field needs no entry here. Objects belong to a thread, and a neutral session needs none. */
+/**
+ * Copies all fields with plain values, so a new field needs no entry here. Objects belong to a thread, and a neutral
+ * session needs none.
+ */
 export function packSession(session: Session): PackedSession {
   const states = Object.entries(session.states).map(([name, state]) => [name, plainFields(state)]);
   return {
@@ -17,7 +20,10 @@ function plainFields(object: object): Record<string, unknown> {
   return Object.fromEntries(Object.entries(object).filter(([, value]) => typeof value !== 'object'));
 }
 
-/** Rebuilds a session on its new worker. If its user was deleted meanwhile, the session is not authenticated and must be closed. */
+/**
+ * Rebuilds a session on its new worker. If its user was deleted meanwhile, the session is not authenticated and must be
+ * closed.
+ */
 export function unpackSession(server: ServerContext, { id, userNumber, fields }: PackedSession): Session {
   server.users.sync();
   const session = Object.assign(new Session(server, id), fields);

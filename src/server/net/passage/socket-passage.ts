@@ -2,8 +2,10 @@
  * How accepted sockets get from the acceptor to the workers, each with a message.
  *
  *   transfer    Node.js moves them with the message: 24.21, 26.6 and later
- *   descriptor  older versions: a local connection to each worker carries file descriptors, as between the processes of node:cluster
- *   relay       older versions on Windows: the acceptor copies bytes between the client and a local connection to the worker
+ *   descriptor  older versions: a local connection to each worker carries file descriptors, as between the processes of
+ *               node:cluster
+ *   relay       older versions on Windows: the acceptor copies bytes between the client and a local connection to the
+ *               worker
  *
  * socket-arrivals.ts is the worker's end of the last two. It answers each message with a byte.
  */
@@ -19,7 +21,10 @@ import type { WorkerLink } from '../../threads/supervisor.ts';
 import type { SocketMessage, SocketSource, SocketWay } from '../../threads/thread-messages.ts';
 import { type DescriptorLine, descriptorLine } from '../node-internals/descriptor-line.ts';
 
-/** Returns the best way that this system and this version of Node.js offer. Tests can name another one in `SKEIN_SOCKETS`. */
+/**
+ * Returns the best way that this system and this version of Node.js offer. Tests can name another one in
+ * `SKEIN_SOCKETS`.
+ */
 export function socketWay(): SocketWay {
   const wanted = process.env['SKEIN_SOCKETS'];
   if (wanted === 'transfer' || wanted === 'descriptor' || wanted === 'relay') return wanted;
@@ -34,7 +39,10 @@ export const NOTICES: Readonly<Record<SocketWay, string>> = {
   relay: 'The main thread copies the bytes of all connections: Node.js 24.21 or later would make the server faster',
 };
 
-/** Tries to transfer a socket that has no connection. Versions that can transfer connected ones refuse it with a specific error. */
+/**
+ * Tries to transfer a socket that has no connection. Versions that can transfer connected ones refuse it with a
+ * specific error.
+ */
 function canTransfer(): boolean {
   const socket = new net.Socket();
   try {
@@ -67,8 +75,9 @@ export class SocketPassage {
   }
 
   /**
-   * False if worker threads must not end. Two handles of a worker share the descriptor of its line (descriptor-line.ts). The end of the
-   * thread would close it twice, and another thread may open a file with that number in between.
+   * False if worker threads must not end. Two handles of a worker share the descriptor of its line
+   * (descriptor-line.ts). The end of the thread would close it twice, and another thread may open a file with that
+   * number in between.
    */
   get letsThreadsEnd(): boolean {
     return this.way !== 'descriptor';
@@ -99,7 +108,10 @@ export class SocketPassage {
   }
 }
 
-/** Messages for one worker. Each waits for the answer to the one before: then the worker has the descriptor, and this thread closes its own. */
+/**
+ * Messages for one worker. Each waits for the answer to the one before: then the worker has the descriptor, and this
+ * thread closes its own.
+ */
 class DescriptorQueue {
   private readonly line: DescriptorLine;
   private readonly queue = new Denque<SocketMessage>();
@@ -122,7 +134,10 @@ class DescriptorQueue {
   }
 }
 
-/** Connects a client with a worker. The worker learns the addresses of the client, which its own connection does not have. */
+/**
+ * Connects a client with a worker. The worker learns the addresses of the client, which its own connection does not
+ * have.
+ */
 function relay({ socket: client, ...message }: SocketMessage, path: string): void {
   const { remoteAddress, remotePort, localAddress, localPort } = client;
   const local = net.connect({ path, allowHalfOpen: true });

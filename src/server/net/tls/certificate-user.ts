@@ -7,7 +7,10 @@ import { certificateError } from '../node-internals/tls-accepting.ts';
 
 const URI = 'URI:';
 
-/** Logs a new session in as the first enabled user that its certificate names. If there is none, it stays the default user's, and ACL LOG says so. */
+/**
+ * Logs a new session in as the first enabled user that its certificate names. If there is none, it stays the default
+ * user's, and ACL LOG says so.
+ */
 export function logInByCertificate(session: Session, socket: TLSSocket): void {
   const { settings, users } = session.server;
   const field = settings.text('tls-auth-clients-user');
@@ -21,7 +24,10 @@ export function logInByCertificate(session: Session, socket: TLSSocket): void {
   else if (names.length > 0) recordRefusal(session, 'tls-cert', '', false, names[0]);
 }
 
-/** Returns the URIs in a list of alternative names. Node.js writes a name with special characters as JSON, and escapes its commas. */
+/**
+ * Returns the URIs in a list of alternative names. Node.js writes a name with special characters as JSON, and escapes
+ * its commas.
+ */
 function urisOf(alternativeNames: string): string[] {
   const uris = alternativeNames.split(', ').flatMap((name) => (name.startsWith(URI) ? name.slice(URI.length) : []));
   return uris.map((uri) => (uri.startsWith('"') ? (JSON.parse(uri) as string) : uri));

@@ -3,8 +3,9 @@
  *
  *   begin ──► the first bytes arrive ──► queue ──► handshake ──► onSecure: the connection is served like any other
  *
- * A handshake needs about a millisecond, most of it for one signature after the client's first bytes. So these bytes wait in a queue, from
- * which each event loop iteration takes few: a crowd of new clients does not hold up the others. A client that sends nothing costs a socket.
+ * A handshake needs about a millisecond, most of it for one signature after the client's first bytes. So these bytes
+ * wait in a queue, from which each event loop iteration takes few: a crowd of new clients does not hold up the others.
+ * A client that sends nothing costs a socket.
  */
 
 import type { Socket } from 'node:net';
@@ -99,7 +100,10 @@ export class TlsHandshakes {
     raw.once('readable', host.guard(onReadable, undefined));
   }
 
-  /** Starts queued handshakes for STARTS_MS. Node.js makes a handshake's first step in the next tick, so this continues in the one after it. */
+  /**
+   * Starts queued handshakes for STARTS_MS. Node.js makes a handshake's first step in the next tick, so this continues
+   * in the one after it.
+   */
   private readonly startSome = (): void => {
     const { queue } = this;
     const beganMs = this.deps.host.clock.uptimeMs();
@@ -124,8 +128,8 @@ export class TlsHandshakes {
   }
 
   /**
-   * Returns the context that all connections share until the settings change. A session that began without a certificate must not be
-   * resumed where one is needed, so each mode of tls-auth-clients has sessions of its own.
+   * Returns the context that all connections share until the settings change. A session that began without a
+   * certificate must not be resumed where one is needed, so each mode of tls-auth-clients has sessions of its own.
    */
   private contextFor(mode: string): SecureContext {
     const { store } = this.deps;
@@ -145,7 +149,10 @@ export class TlsHandshakes {
     return context;
   }
 
-  /** Returns why the client's certificate is refused, or null. Node.js finishes handshakes even with invalid certificates. */
+  /**
+   * Returns why the client's certificate is refused, or null. Node.js finishes handshakes even with invalid
+   * certificates.
+   */
   private refusalOf(socket: TLSSocket, mode: string): string | null {
     if (mode === 'no') return null;
     const error = certificateError(socket);

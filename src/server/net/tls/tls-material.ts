@@ -105,7 +105,10 @@ function accepted(material: TlsMaterial, title: string): TlsMaterial {
   }
 }
 
-/** Returns true if the operator has chosen whom to trust. A directory counts even while it is empty, so that nobody is trusted then. */
+/**
+ * Returns true if the operator has chosen whom to trust. A directory counts even while it is empty, so that nobody is
+ * trusted then.
+ */
 export function namesAuthorities(settings: SettingsStore): boolean {
   return settings.text('tls-ca-cert-file') !== '' || settings.text('tls-ca-cert-dir') !== '';
 }

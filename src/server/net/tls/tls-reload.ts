@@ -17,7 +17,10 @@ export interface TlsReloadDeps {
   clock: Pick<Clock, 'wallMs'>;
 }
 
-/** Watches the files that the settings `tls-*` name. Files that cannot be used, such as a new certificate with the old key, change nothing. */
+/**
+ * Watches the files that the settings `tls-*` name. Files that cannot be used, such as a new certificate with the old
+ * key, change nothing.
+ */
 export class TlsReload {
   private readonly deps: TlsReloadDeps;
   private checkedMs = Number.NEGATIVE_INFINITY;

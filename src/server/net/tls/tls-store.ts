@@ -1,7 +1,8 @@
 /**
- * What all threads use for TLS, in shared memory: the thread that configures TLS has read the files, and the others take the same bytes.
- * The keys of session tickets are among them, so a client can resume its session on any worker. Each change has new keys, because a
- * session also stands for the certificate of its client, which the new settings may refuse.
+ * What all threads use for TLS, in shared memory: the thread that configures TLS has read the files, and the others
+ * take the same bytes. The keys of session tickets are among them, so a client can resume its session on any worker.
+ * Each change has new keys, because a session also stands for the certificate of its client, which the new settings may
+ * refuse.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -51,7 +52,10 @@ export class TlsStore {
 /** What CONFIG SET answers when the settings `tls-*` cannot be applied. The log says why. */
 export const TLS_REFUSED = 'Unable to update TLS configuration. Check server logs.';
 
-/** Applies the settings `tls-*` to new connections. Returns null, or a line for the log, in which case nothing has changed. */
+/**
+ * Applies the settings `tls-*` to new connections. Returns null, or a line for the log, in which case nothing has
+ * changed.
+ */
 export function updateTls(settings: SettingsStore, store: TlsStore): string | null {
   try {
     store.put(readTlsMaterial(settings));

@@ -1,14 +1,19 @@
 /**
- * Writes to one TLS connection. A write encrypts its bytes at once, so their buffer may be reused; but Node.js allows one write at a time,
- * and ends it in the next event loop iteration. What comes meanwhile waits here, and leaves together.
+ * Writes to one TLS connection. A write encrypts its bytes at once, so their buffer may be reused; but Node.js allows
+ * one write at a time, and ends it in the next event loop iteration. What comes meanwhile waits here, and leaves
+ * together.
  *
- * Unlike SocketWriter, this uses Node's stream: beside the encryption it costs little, and it learns of every failed write.
+ * Unlike SocketWriter, this uses Node's stream: beside the encryption it costs little, and it learns of every failed
+ * write.
  */
 import type { Socket } from 'node:net';
 import { type WriteHandle, writeHandleBelow } from '../node-internals/write-requests.ts';
 import { SocketWriter } from '../socket-writer.ts';
 
-/** Node.js gives the kernel up to ten records of 16 KB at once. More would stay encrypted in memory, and hold up other connections. */
+/**
+ * Node.js gives the kernel up to ten records of 16 KB at once. More would stay encrypted in memory, and hold up other
+ * connections.
+ */
 const PASS_BYTES = 128 * 1024;
 
 /** Encrypts at most PASS_BYTES at a time. Bytes that wait may be kept by reference, so heed the result of `write`. */
@@ -65,8 +70,9 @@ export class TlsWriter extends SocketWriter {
   };
 
   /**
-   * Destroys the socket if a write is lost. If a client has closed its side and then resets the connection, Node.js may never end a write.
-   * A write that the kernel has taken ends in the next event loop iteration, so one that lasts for a second is lost.
+   * Destroys the socket if a write is lost. If a client has closed its side and then resets the connection, Node.js may
+   * never end a write. A write that the kernel has taken ends in the next event loop iteration, so one that lasts for a
+   * second is lost.
    */
   override sweep(): void {
     const isLost = this.isWriting && this.writes === this.writesAtSweep && this.below?.writeQueueSize === 0;
@@ -74,7 +80,10 @@ export class TlsWriter extends SocketWriter {
     if (isLost) this.socket.destroy();
   }
 
-  /** Tells the client that the connection ends here: otherwise it could not tell the end from an attack that cuts it off. */
+  /**
+   * Tells the client that the connection ends here: otherwise it could not tell the end from an attack that cuts it
+   * off.
+   */
   override end(): void {
     this.isEnding = true;
     if (!this.isWriting) this.socket.destroySoon();

@@ -7,7 +7,8 @@
  * Any code may call `submit`, also in the middle of a command, because it runs no command. Only `deliver` does.
  *
  * Invariant 1: after `submit` no send is under way, so `output` is free.
- * Invariant 2: a slot has one socket until the last completion of that socket is handled. So no socket gets the bytes of another.
+ * Invariant 2: a slot has one socket until the last completion of that socket is handled. So no socket gets the bytes
+ *              of another.
  * Invariant 3: each buffer of the ring is free, or belongs to an arrival.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
@@ -121,7 +122,10 @@ export class UringQueue {
     this.events.onWork();
   }
 
-  /** Reads what has arrived at a socket. Returns the number of bytes, 0 at its end, or -1 if there are none or it has failed. */
+  /**
+   * Reads what has arrived at a socket. Returns the number of bytes, 0 at its end, or -1 if there are none or it has
+   * failed.
+   */
   readDirectly(fd: number): number {
     this.events.onLaterInput();
     return this.ring.system.receiveNow(fd, this.readAddress, this.readCapacity);
@@ -146,7 +150,10 @@ export class UringQueue {
 
   // ---- completions
 
-  /** Starts the queued operations, and notes what has completed. With `waits`, it blocks until something else than a send has. */
+  /**
+   * Starts the queued operations, and notes what has completed. With `waits`, it blocks until something else than a
+   * send has.
+   */
   submit(waits = false): void {
     if (waits || this.ring.hasWork) this.ring.enter(waits ? this.sends + 1 : 0);
     else if (!this.ring.hasCompletions) return;
@@ -200,7 +207,10 @@ export class UringQueue {
     this.arrivals[at + IS_LAST] = hasMore ? 0 : 1;
   }
 
-  /** Returns true if the arrival at `at` is of the same receive, and ends where `buffer` begins. The two are then passed on as one. */
+  /**
+   * Returns true if the arrival at `at` is of the same receive, and ends where `buffer` begins. The two are then passed
+   * on as one.
+   */
   private continuesAt(at: number, tag: number, buffer: number): boolean {
     const { arrivals } = this;
     if (arrivals[at + TAG] !== tag || arrivals[at + IS_LAST] !== 0) return false;
@@ -230,7 +240,10 @@ export class UringQueue {
     }
   }
 
-  /** Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next call. */
+  /**
+   * Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next
+   * call.
+   */
   deliver(): void {
     const { end } = this;
     if (this.behind.size > 0) for (const socket of [...this.behind]) if (this.behind.delete(socket)) socket.catchUp();
@@ -253,7 +266,10 @@ export class UringQueue {
       throw new Error('a buffer of io_uring is lost or given back twice');
   }
 
-  /** Has the sockets keep all arrivals, for code that needs input now but must run no commands of other clients. See `submit` for `waits`. */
+  /**
+   * Has the sockets keep all arrivals, for code that needs input now but must run no commands of other clients. See
+   * `submit` for `waits`.
+   */
   keepArrivals(waits = false): void {
     this.events.onLaterInput();
     this.submit(waits);

@@ -4,9 +4,12 @@
  *   short requests   one receive completes again and again, into the ring's small buffers
  *   long requests    the ring only reports that there is input, which is then read into the worker's large buffer
  *
- * Invariant 1: no operation is queued for a descriptor that is closed or has moved, because its number is used again at once.
- * Invariant 2: at most one send is queued. If the kernel took only a part of one, the next would leave a gap in the stream.
- * Invariant 3: bytes reach the sink in their order. `kept` comes before all others, and the socket is read directly only while no receive runs.
+ * Invariant 1: no operation is queued for a descriptor that is closed or has moved, because its number is used again at
+ *              once.
+ * Invariant 2: at most one send is queued. If the kernel took only a part of one, the next would leave a gap in the
+ *              stream.
+ * Invariant 3: bytes reach the sink in their order. `kept` comes before all others, and the socket is read directly
+ *              only while no receive runs.
  */
 import type { Socket } from 'node:net';
 import { constants } from 'node:os';
@@ -85,7 +88,10 @@ export class UringSocket extends ClientSocket {
     return true;
   }
 
-  /** Takes the bytes of a send that the kernel has not taken. If the send has failed, Node.js meets the error again and closes the socket. */
+  /**
+   * Takes the bytes of a send that the kernel has not taken. If the send has failed, Node.js meets the error again and
+   * closes the socket.
+   */
   sendRest(rest: Buffer): void {
     this.writer!.writeByNode(rest, 0, rest.length);
   }
@@ -102,7 +108,10 @@ export class UringSocket extends ClientSocket {
     if (this.kept.length === 0) this.continueReading();
   }
 
-  /** Handles a completion of the operation that waits for input. A positive result of a receive counts the bytes at buf[start]. */
+  /**
+   * Handles a completion of the operation that waits for input. A positive result of a receive counts the bytes at
+   * buf[start].
+   */
   onInput(operation: number, result: number, isLast: boolean, buf: Buffer, start: number): void {
     if (isLast) this.recordLastCompletion();
     if (this.kept.length > 0) this.passKept();
@@ -153,7 +162,10 @@ export class UringSocket extends ClientSocket {
     this.isPaused = !this.sink!.onBytes(queue.readBuffer, queue.readStart, queue.readStart + bytes, 0);
   }
 
-  /** Handles the end of the input: `result` is 0, or a negated errno. The sink hears of an error at once, or a blocked client would be served. */
+  /**
+   * Handles the end of the input: `result` is 0, or a negated errno. The sink hears of an error at once, or a blocked
+   * client would be served.
+   */
   private end(result: number): void {
     if (this.hasEnded) return;
     this.hasEnded = true;
@@ -210,7 +222,10 @@ export class UringSocket extends ClientSocket {
     return { handle: super.release().handle, input };
   }
 
-  /** Starts everything that is queued for the descriptor. The kernel closes the connection only when its receive is cancelled. */
+  /**
+   * Starts everything that is queued for the descriptor. The kernel closes the connection only when its receive is
+   * cancelled.
+   */
   private detach(): void {
     if (this.isDetached) return;
     this.isDetached = true;

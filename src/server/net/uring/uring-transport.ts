@@ -1,6 +1,6 @@
 /**
- * Serves the plain sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all replies, with few
- * system calls. TLS stays with Node.js.
+ * Serves the plain sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all
+ * replies, with few system calls. TLS stays with Node.js.
  *
  * The thread has two things to wait in, the ring and the event loop of Node.js. Each watches the other:
  *
@@ -152,7 +152,8 @@ export class UringTransport implements Transport {
   private turn(): void {
     const { queue } = this;
     if (this.stays && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
-    // The reply to a lone client leaves with the call that waits for its next request. Several sends would count as time spent waiting.
+    // The reply to a lone client leaves with the call that waits for its next request. Several sends would count as
+    // time spent waiting.
     if (queue.sends > 1 || !this.mayWait || this.ring.hasCompletions) queue.submit();
     if (this.mayWait) this.waitForInput();
     if (queue.hasArrivals) {

@@ -1,6 +1,7 @@
 /**
- * Runs the records of Skein's own journals. They are effects of commands that succeeded, so one that fails means a bug, and later records
- * would change something else. A start is refused then. (Records of a Redis server may fail, see redis-records.ts.)
+ * Runs the records of Skein's own journals. They are effects of commands that succeeded, so one that fails means a bug,
+ * and later records would change something else. A start is refused then. (Records of a Redis server may fail, see
+ * redis-records.ts.)
  */
 import { dirname } from 'node:path';
 import { DONE } from '../../../engine/api/session/verdict.ts';
@@ -35,8 +36,9 @@ export class JournalRecords {
   }
 
   /**
-   * Runs the record that begins at `offset` of the file `path`. Returns false if the latch is busy or the server's state has changed; then it
-   * must be called again. Throws BadRecordError if the record fails. It has changed nothing, unless the `cause` is a HalfAppliedError.
+   * Runs the record that begins at `offset` of the file `path`. Returns false if the latch is busy or the server's
+   * state has changed; then it must be called again. Throws BadRecordError if the record fails. It has changed nothing,
+   * unless the `cause` is a HalfAppliedError.
    */
   apply(db: number, args: Args, path: string, offset: number): boolean {
     const { executor, applier, reply } = this;

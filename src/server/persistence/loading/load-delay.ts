@@ -1,6 +1,6 @@
 /**
- * Setting key-load-delay: slows down loading. The delays of loaded keys are added up and waited for by a timer between slices, so the
- * event loop keeps running. A lower setting also reduces the delay that is still due.
+ * Setting key-load-delay: slows down loading. The delays of loaded keys are added up and waited for by a timer between
+ * slices, so the event loop keeps running. A lower setting also reduces the delay that is still due.
  */
 const MICROS_PER_MS = 1000;
 /** The longest single wait. It is short because the setting may change. */

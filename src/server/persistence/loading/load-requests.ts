@@ -1,4 +1,6 @@
-/** The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts). */
+/**
+ * The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts).
+ */
 
 import { statSync } from 'node:fs';
 import type { Log } from '../../../engine/stats/log.ts';

@@ -1,6 +1,6 @@
 /**
- * Which worker loads which shards. The workers in service take them in turn, and keep their shares until the load ends. The owners do not
- * decide: they follow the load of commands, not the amount of data, and they may change meanwhile.
+ * Which worker loads which shards. The workers in service take them in turn, and keep their shares until the load ends.
+ * The owners do not decide: they follow the load of commands, not the amount of data, and they may change meanwhile.
  */
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import type { LoadShare } from '../../threads/thread-messages.ts';

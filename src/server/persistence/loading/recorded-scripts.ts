@@ -1,9 +1,9 @@
 /**
- * Runs scripts from the append-only file of a Redis server. Before version 7 servers could write `EVAL` itself instead of the script's
- * effects, and `SCRIPT LOAD` for a later `EVALSHA`. Such a script runs again under all latches.
+ * Runs scripts from the append-only file of a Redis server. Before version 7 servers could write `EVAL` itself instead
+ * of the script's effects, and `SCRIPT LOAD` for a later `EVALSHA`. Such a script runs again under all latches.
  *
- * It must have the same effects as on the old server. So replies without an order are sorted and random numbers start from the same
- * seed, as those servers did it. Time stands still, except for commands with a relative time to live.
+ * It must have the same effects as on the old server. So replies without an order are sorted and random numbers start
+ * from the same seed, as those servers did it. Time stands still, except for commands with a relative time to live.
  */
 
 import type { Command } from '../../../engine/api/command.ts';

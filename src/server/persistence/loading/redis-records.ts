@@ -1,12 +1,12 @@
 /**
- * Loads records of a Redis server: any commands on any keys, in order. One thread runs them for all shards. No client is served
- * meanwhile.
+ * Loads records of a Redis server: any commands on any keys, in order. One thread runs them for all shards. No client
+ * is served meanwhile.
  *
- * Time stands still, as in Redis, because a later record may prolong the life of a key that has expired by now. Only records with a
- * relative time to live (such as RESTORE from servers before Redis 7) run at the current time.
+ * Time stands still, as in Redis, because a later record may prolong the life of a key that has expired by now. Only
+ * records with a relative time to live (such as RESTORE from servers before Redis 7) run at the current time.
  *
- * A record that fails is logged and the load goes on, as in Redis. Sound files have such records, for example RENAME of a key that had just
- * expired. Skein's own journals have none (worker-replay.ts).
+ * A record that fails is logged and the load goes on, as in Redis. Sound files have such records, for example RENAME of
+ * a key that had just expired. Skein's own journals have none (worker-replay.ts).
  */
 
 import type { Command, CommandTable } from '../../../engine/api/command.ts';
@@ -168,8 +168,8 @@ class RecordLoad {
   }
 
   /**
-   * Logs a failed record, or throws. Redis skips a record that fails, because it failed in the same way when it was written. An error that
-   * only Skein has must stop the load, because in Redis the record did change data.
+   * Logs a failed record, or throws. Redis skips a record that fails, because it failed in the same way when it was
+   * written. An error that only Skein has must stop the load, because in Redis the record did change data.
    */
   private fail(offset: number, name: string, error: string, isScript = false): void {
     const { path } = this;

@@ -5,8 +5,9 @@
  *   2  write    a snapshot of each shard as the base of a new data set, which is made under a working name
  *   3  commit   the data set is moved to its final path beside the Redis files (data-set.ts)
  *
- * Invariant 1: the Redis files are only read until the end of step 3, so a crash leaves them for the next start. After it the data set
- *              is complete and names the Redis files it was made of, and their manifest gets the fence (redis-fence.ts).
+ * Invariant 1: the Redis files are only read until the end of step 3, so a crash leaves them for the next start. After
+ *              it the data set is complete and names the Redis files it was made of, and their manifest gets the fence
+ *              (redis-fence.ts).
  */
 import { statSync } from 'node:fs';
 import { systemFiles } from '../../../env/files.ts';

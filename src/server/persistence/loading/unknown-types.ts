@@ -1,4 +1,7 @@
-/** The setting skip-unknown-types: leaves out the values and records of another server whose types Skein does not have, and logs their keys. */
+/**
+ * The setting skip-unknown-types: leaves out the values and records of another server whose types Skein does not have,
+ * and logs their keys.
+ */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { quoteWord } from '../../../config/settings-words.ts';
 import type { Command } from '../../../engine/api/command.ts';

@@ -1,6 +1,7 @@
 /**
- * A worker's part in loading: checks and replays the journal files of its shards, and loads RDB files. It works in slices of 5 ms, so the
- * event loop keeps running, clients get LOADING and INFO works. Records run like commands, but without client, gate and journal.
+ * A worker's part in loading: checks and replays the journal files of its shards, and loads RDB files. It works in
+ * slices of 5 ms, so the event loop keeps running, clients get LOADING and INFO works. Records run like commands, but
+ * without client, gate and journal.
  */
 
 import Denque from 'denque';
@@ -120,7 +121,8 @@ export class WorkerLoader {
     } catch (error) {
       if (!isDataError(error)) this.deps.fail(error);
       this.deps.send({ kind: 'load-failed', message: error.message });
-      // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message arrives before its end.
+      // The latch of a half-changed shard stays taken, so this thread must not return to its event loop. The message
+      // arrives before its end.
       if (error.cause instanceof HalfAppliedError) this.deps.host.exit(1, error.message);
       return;
     }

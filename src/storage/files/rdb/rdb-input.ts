@@ -1,6 +1,6 @@
 /**
- * Reads RDB data of a file or pipe and computes its checksum. If several threads read the same data, each sums up its share of the blocks,
- * as if the others were zeros; the shares together give the checksum.
+ * Reads RDB data of a file or pipe and computes its checksum. If several threads read the same data, each sums up its
+ * share of the blocks, as if the others were zeros; the shares together give the checksum.
  *
  * Invariant 1: bytes that the reader's registers point to stay in place until the next read; after `heldString` longer.
  */
@@ -66,7 +66,10 @@ export abstract class RdbInput extends RdbReader {
   private base = 0;
   private summed = 0;
   private readonly crc = new Crc64();
-  /** Called before the bytes of `buf` are overwritten. Returns true if they are still needed; then reading goes on in a new buffer. */
+  /**
+   * Called before the bytes of `buf` are overwritten. Returns true if they are still needed; then reading goes on in a
+   * new buffer.
+   */
   beforeMove: (() => boolean) | null = null;
 
   constructor(path: string, buf: Buffer, share: SumShare) {
@@ -155,7 +158,10 @@ function wrongSum(path: string, offset: number): DamageError {
   return new DamageError(path, offset, 'its checksum is wrong (RDB CRC error)', ADVICE_FOR_SUMS);
 }
 
-/** Throws DamageError if the shares of all threads do not give the checksum of the file, which is in front of `endOffset`. */
+/**
+ * Throws DamageError if the shares of all threads do not give the checksum of the file, which is in front of
+ * `endOffset`.
+ */
 export function checkShares(path: string, endOffset: number, sums: readonly (ShareSum | null)[]): void {
   let low = 0;
   let high = 0;

@@ -1,6 +1,7 @@
 /**
- * Loads an RDB file into the shards of one thread, in steps. Each thread reads the whole file, takes the keys of its shards and skips the
- * others. A step runs under the latches of these shards, and never waits for them: clients may use other databases meanwhile.
+ * Loads an RDB file into the shards of one thread, in steps. Each thread reads the whole file, takes the keys of its
+ * shards and skips the others. A step runs under the latches of these shards, and never waits for them: clients may use
+ * other databases meanwhile.
  */
 
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
@@ -51,7 +52,10 @@ export interface RdbLoadDeps {
   hasher: HalfSipHash;
   /** Returns true if this thread loads the shard. */
   owns: (shard: number) => boolean;
-  /** Keys that expire by this unix ms are left out. With 0 none are, because records that follow may prolong their lives. */
+  /**
+   * Keys that expire by this unix ms are left out. With 0 none are, because records that follow may prolong their
+   * lives.
+   */
   nowMs: number;
   /** Database 0 of the file is loaded into this one. */
   firstDb?: number;
@@ -60,8 +64,8 @@ export interface RdbLoadDeps {
   /** Takes a function library, on the thread that owns shard 0: its code, one byte per character. */
   library: (code: string) => void;
   /**
-   * If given, keys of types that Skein does not have are left out. The thread that owns shard 0 calls it for each, without latches. Otherwise
-   * the first one ends the load.
+   * If given, keys of types that Skein does not have are left out. The thread that owns shard 0 calls it for each,
+   * without latches. Otherwise the first one ends the load.
    */
   skipKey?: (skipped: SkippedKey) => void;
   /** Called with the number of bytes and entries since the last call, including those of other threads' shards. */
@@ -81,7 +85,10 @@ export interface RdbLoaded {
   /** The number of keys loaded, and of keys of these shards left out because their expiry time had passed. */
   keys: number;
   expired: number;
-  /** The number of keys without a value, which bugs of old servers have written, and the names of the first ones. They are left out. */
+  /**
+   * The number of keys without a value, which bugs of old servers have written, and the names of the first ones. They
+   * are left out.
+   */
   empty: number;
   emptyKeys: string[];
   /** The number of keys in the whole file that were left out for their type. */
@@ -215,8 +222,8 @@ class RdbLoad extends RdbWalk {
   }
 
   /**
-   * Reads up to `max` plain strings and integers, while they are complete in the reader's buffer. Returns their number. Does the same as
-   * `next` for each, but faster: no call is made for entries of other threads.
+   * Reads up to `max` plain strings and integers, while they are complete in the reader's buffer. Returns their number.
+   * Does the same as `next` for each, but faster: no call is made for entries of other threads.
    */
   private strings(max: number): number {
     if (this.expiry !== NO_EXPIRY || this.idleSeconds >= 0 || this.frequency >= 0) return 0;

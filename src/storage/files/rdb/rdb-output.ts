@@ -17,8 +17,8 @@ const CHECKSUM_BYTES = 8;
 /** Where the bytes of an RDB file go. */
 export interface RdbSink {
   /**
-   * Takes the next bytes. The buffer is reused after the call. May wait: no latch is held. Throws an error with `syscall` if the
-   * bytes cannot be delivered; the snapshot then fails with its message.
+   * Takes the next bytes. The buffer is reused after the call. May wait: no latch is held. Throws an error with
+   * `syscall` if the bytes cannot be delivered; the snapshot then fails with its message.
    */
   write(bytes: Buffer): void;
 }

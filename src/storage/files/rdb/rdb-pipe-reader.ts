@@ -1,6 +1,6 @@
 /**
- * Reads a snapshot while it arrives. It never waits: if bytes are missing, `need` throws NOT_YET. The caller goes back to the beginning of
- * the entry, and tries again when `refill` returns true.
+ * Reads a snapshot while it arrives. It never waits: if bytes are missing, `need` throws NOT_YET. The caller goes back
+ * to the beginning of the entry, and tries again when `refill` returns true.
  */
 
 import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
@@ -11,7 +11,10 @@ const NAME = 'The snapshot of the master';
 const BUFFER_BYTES = 256 * 1024;
 /** Each thread holds a whole entry in its buffer. So a larger one comes through a file, if the server can write one. */
 export const MAX_ENTRY_BYTES = { withFiles: 128 * 2 ** 20, withoutFiles: 2 ** 30 };
-/** The length that is assumed, since the real one is unknown. It limits the tables that a damaged number of keys can create. */
+/**
+ * The length that is assumed, since the real one is unknown. It limits the tables that a damaged number of keys can
+ * create.
+ */
 const ASSUMED_BYTES = 96 * 2 ** 20;
 
 /** Thrown if an entry is too large to be loaded from the socket. The next attempt uses a file. */
@@ -86,7 +89,10 @@ export class RdbPipeReader extends RdbInput {
     return bytes !== 0;
   }
 
-  /** Prepares the buffer for the next attempt. Each attempt has twice the bytes, so a long entry is parsed only a few times. */
+  /**
+   * Prepares the buffer for the next attempt. Each attempt has twice the bytes, so a long entry is parsed only a few
+   * times.
+   */
   private ensureCapacity(): void {
     const left = this.end - this.pos;
     if (left >= this.maxEntryBytes) throw new EntryTooLargeError(this.offset, this.maxEntryBytes);
@@ -95,7 +101,10 @@ export class RdbPipeReader extends RdbInput {
     this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
   }
 
-  /** Returns true if the transfer ends after the checksum, or false if that is not known yet. Throws DamageError if bytes follow. */
+  /**
+   * Returns true if the transfer ends after the checksum, or false if that is not known yet. Throws DamageError if
+   * bytes follow.
+   */
   endsHere(): boolean {
     this.moveTo(this.buf);
     if (this.end === 0) this.receive();

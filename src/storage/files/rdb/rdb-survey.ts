@@ -24,7 +24,10 @@ export interface RdbSurveyed {
 /** Reads a value of this RDB type. Throws DamagedRdbError if it cannot be loaded. */
 export type ValueValidator = (rdbType: number, from: RdbReader) => void;
 
-/** Surveys the file in steps. Throws DamageError with the offset of the first entry that cannot be read, and system errors. */
+/**
+ * Surveys the file in steps. Throws DamageError with the offset of the first entry that cannot be read, and system
+ * errors.
+ */
 export function* surveyRdb(files: Files, path: string, validator: ValueValidator): Generator<void, RdbSurveyed, void> {
   const reader = new RdbFileReader(files, path);
   try {

@@ -64,7 +64,8 @@ function skipLengths(from: RdbReader, count: number): void {
 
 function skipStream(rdbType: number, from: RdbReader): void {
   from.skipStrings(from.length() * 2);
-  // These are the length and the last id; newer forms add the first id, the max deleted id and the number of added entries.
+  // These are the length and the last id; newer forms add the first id, the max deleted id and the number of added
+  // entries.
   skipLengths(from, rdbType === RDB_TYPE.streamListpacks ? 3 : 8);
   for (let groups = from.length(); groups > 0; groups--) {
     from.skipString();

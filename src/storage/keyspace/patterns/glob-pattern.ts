@@ -1,6 +1,6 @@
 /**
- * A glob pattern to match many texts, as KEYS does. A client may send a pattern of megabytes: `[aaaa…]`, or a million stars. Matching
- * would read it again for each byte of each key, so a long pattern is shortened first.
+ * A glob pattern to match many texts, as KEYS does. A client may send a pattern of megabytes: `[aaaa…]`, or a million
+ * stars. Matching would read it again for each byte of each key, so a long pattern is shortened first.
  */
 import { globMatch } from './glob.ts';
 
@@ -65,7 +65,9 @@ function shortened(pattern: Uint8Array): Uint8Array {
   return out.slice(0, length);
 }
 
-/** Sets members[byte] for each byte in the class that begins at pattern[p]; returns its end. Same syntax as in glob.ts. */
+/**
+ * Sets members[byte] for each byte in the class that begins at pattern[p]; returns its end. Same syntax as in glob.ts.
+ */
 function readClass(pattern: Uint8Array, p: number, members: Uint8Array): number {
   const end = pattern.length;
   p++;

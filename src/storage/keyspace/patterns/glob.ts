@@ -1,8 +1,8 @@
 /**
  * Glob matching of bytes for KEYS, SCAN MATCH, CONFIG GET and PSUBSCRIBE: `*`, `?`, `[abc]`, `[^a-z]` and `\x`.
  *
- * The matcher backtracks to the last `*` only: the last star can skip everything that an earlier one could. So its time is
- * bounded by pattern bytes × text bytes, and a hostile pattern such as `a*a*a*a*b` cannot stall a thread.
+ * The matcher backtracks to the last `*` only: the last star can skip everything that an earlier one could. So its time
+ * is bounded by pattern bytes × text bytes, and a hostile pattern such as `a*a*a*a*b` cannot stall a thread.
  */
 
 const STAR = 0x2a;
@@ -19,8 +19,8 @@ function lower(byte: number): number {
 }
 
 /**
- * Returns the end of the class that begins at pattern[p] === '[': the position after its `]`. As in Redis, a class that is not closed ends
- * with the pattern, whose last byte is then a member.
+ * Returns the end of the class that begins at pattern[p] === '[': the position after its `]`. As in Redis, a class that
+ * is not closed ends with the pattern, whose last byte is then a member.
  */
 function classEnd(pattern: Uint8Array, p: number, pe: number): number {
   p++;
@@ -74,7 +74,10 @@ function classHas(pattern: Uint8Array, p: number, pe: number, byte: number, noca
   return found !== negated;
 }
 
-/** Returns true if text[ts, te) matches pattern[ps, pe). `nocase` ignores the case of ASCII letters. Never throws and allocates nothing. */
+/**
+ * Returns true if text[ts, te) matches pattern[ps, pe). `nocase` ignores the case of ASCII letters. Never throws and
+ * allocates nothing.
+ */
 export function globMatch(
   pattern: Uint8Array,
   ps: number,

@@ -1,8 +1,10 @@
 /**
- * What other servers can read. The writers of RDB files and DUMP payloads, MIGRATE and the replication stream all ask here.
+ * What other servers can read. The writers of RDB files and DUMP payloads, MIGRATE and the replication stream all ask
+ * here.
  *
- * The servers differ in three kinds of data: expiry times of hash fields, ids of idempotent producers, and nacked entries. A writer leaves out
- * what its dialect lacks and says so (`RdbValueWriter.isLossy`); its caller must then refuse, or count the loss.
+ * The servers differ in three kinds of data: expiry times of hash fields, ids of idempotent producers, and nacked
+ * entries. A writer leaves out what its dialect lacks and says so (`RdbValueWriter.isLossy`); its caller must then
+ * refuse, or count the loss.
  */
 import { MIN_VALKEY_VERSION, RDB_TYPE, RDB_VERSION } from './rdb-types.ts';
 
@@ -17,9 +19,15 @@ export interface Dialect<Name extends DialectName = DialectName> {
   readonly signature: string;
   /** The RDB_TYPE of a hash whose fields have expiry times. `RDB_TYPE.hash` leaves them out. */
   readonly timedHashType: number;
-  /** The RDB_TYPE of a stream without producers and nacked entries. From `streamListpacks3` on it has the active time of consumers. */
+  /**
+   * The RDB_TYPE of a stream without producers and nacked entries. From `streamListpacks3` on it has the active time of
+   * consumers.
+   */
   readonly streamType: number;
-  /** The RDB_TYPE of a stream that has them. A type before `streamListpacks5` leaves out the producers, and gives nacked entries a consumer. */
+  /**
+   * The RDB_TYPE of a stream that has them. A type before `streamListpacks5` leaves out the producers, and gives nacked
+   * entries a consumer.
+   */
   readonly richStreamType: number;
   /** The commands among NEWER_RECORDS that its servers run. */
   readonly records: readonly string[];
@@ -52,7 +60,10 @@ const REDIS_7_4: Dialect<'redis-7.4'> = {
   records: FIELD_RECORDS,
 };
 
-/** This dialect is for Redis 8.8 and later. It has the signature of 7.4, so that the versions between them can read it as long as no stream needs more. */
+/**
+ * This dialect is for Redis 8.8 and later. It has the signature of 7.4, so that the versions between them can read it
+ * as long as no stream needs more.
+ */
 const REDIS_8: Dialect<'redis-8'> = {
   ...REDIS_7_4,
   name: 'redis-8',
@@ -68,8 +79,8 @@ const VALKEY_9: Dialect<'valkey-9'> = {
 };
 
 /**
- * For Skein's own files and records, and for readers that are not known. Each value has the form of Redis 7.0 unless it needs a newer one, so
- * an old server either gets all data or fails.
+ * For Skein's own files and records, and for readers that are not known. Each value has the form of Redis 7.0 unless it
+ * needs a newer one, so an old server either gets all data or fails.
  */
 export const OWN_DIALECT: Dialect = {
   ...REDIS_8,
@@ -99,7 +110,10 @@ export function canRead(reader: PeerDialectName, written: PeerDialectName): bool
   return reader === written || written === 'redis-7' || (reader === 'redis-8' && written === 'redis-7.4');
 }
 
-/** Returns the dialect of a server, by the name (`redis`, `valkey`) and version (`8.8.0`) that it gives. Unknown ones get that of Redis 7.0. */
+/**
+ * Returns the dialect of a server, by the name (`redis`, `valkey`) and version (`8.8.0`) that it gives. Unknown ones
+ * get that of Redis 7.0.
+ */
 export function dialectOfVersion(server: string, version: string): PeerDialectName {
   const [major, minor] = version.split('.').map(Number);
   const isAtLeast = (first: number, second: number): boolean => major > first || (major === first && minor >= second);
@@ -108,7 +122,10 @@ export function dialectOfVersion(server: string, version: string): PeerDialectNa
   return isAtLeast(8, 8) ? 'redis-8' : 'redis-7.4';
 }
 
-/** Returns the dialect of the server whose reply to `INFO server` is `info`. A Skein reads that of Redis 8, whatever version it reports. */
+/**
+ * Returns the dialect of the server whose reply to `INFO server` is `info`. A Skein reads that of Redis 8, whatever
+ * version it reports.
+ */
 export function dialectOfInfo(info: string): PeerDialectName {
   const versionOf = (server: string): string | undefined =>
     new RegExp(`^${server}_version:(\\S+)`, 'm').exec(info)?.[1];

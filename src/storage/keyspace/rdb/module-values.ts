@@ -8,7 +8,10 @@ import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { DataType, ValueSink } from '../data-type.ts';
 import { MODULE_PART, skipModuleParts } from './rdb-foreign-values.ts';
 
-/** Returns the members of a DataType that read. `readParts` begins behind the id, reads up to and with the end mark, and yields between elements. */
+/**
+ * Returns the members of a DataType that read. `readParts` begins behind the id, reads up to and with the end mark, and
+ * yields between elements.
+ */
 export function moduleReaders(
   moduleId: bigint,
   readParts: (from: RdbReader, sink: ValueSink) => Iterable<void>,

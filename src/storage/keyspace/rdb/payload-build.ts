@@ -1,4 +1,7 @@
-/** Makes the value of a long DUMP payload in steps, before RESTORE runs. No key has the value meanwhile, so other commands may run between them. */
+/**
+ * Makes the value of a long DUMP payload in steps, before RESTORE runs. No key has the value meanwhile, so other
+ * commands may run between them.
+ */
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { ValueSink } from '../data-type.ts';
@@ -82,7 +85,10 @@ export class PayloadBuild {
     return !this.isTaken && (this.value.root !== 0 || this.value.block !== 0);
   }
 
-  /** Hands the value to the caller and charges it to the arena's current account. Returns one of READ, like RdbValueReader.read. */
+  /**
+   * Hands the value to the caller and charges it to the arena's current account. Returns one of READ, like
+   * RdbValueReader.read.
+   */
   take(): number {
     const { accounts, arena, values } = this.ks;
     const { type, root, encoding } = this.value;

@@ -1,4 +1,7 @@
-/** Values of types that Skein does not have, but whose end it can find: those of modules, and the arrays of Redis 8.8. They can be left out. */
+/**
+ * Values of types that Skein does not have, but whose end it can find: those of modules, and the arrays of Redis 8.8.
+ * They can be left out.
+ */
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { isKnownRdbType } from '../data-type-table.ts';
 import { RDB_TYPE } from './rdb-types.ts';
@@ -16,12 +19,18 @@ export function isForeignRdbType(rdbType: number, from: RdbReader): boolean {
   return (rdbType === RDB_TYPE.moduleValue && !isKnownRdbType(rdbType, from)) || rdbType === RDB_TYPE.array;
 }
 
-/** Returns true if a command that Skein does not know writes such values. Any other one might change a value that Skein has. */
+/**
+ * Returns true if a command that Skein does not know writes such values. Any other one might change a value that Skein
+ * has.
+ */
 export function writesForeignValues(command: string): boolean {
   return FOREIGN_WRITES.test(command);
 }
 
-/** Moves `from` behind a value for which `isForeignRdbType` holds. Returns the name of its type, as the command TYPE has it. */
+/**
+ * Moves `from` behind a value for which `isForeignRdbType` holds. Returns the name of its type, as the command TYPE has
+ * it.
+ */
 export function skipForeignValue(rdbType: number, from: RdbReader): string {
   if (rdbType === RDB_TYPE.array) {
     skipArray(from);

@@ -1,6 +1,6 @@
 /**
- * Reads hashes of all RDB types into a shard: field by field, zipmap, ziplist, listpack, and those whose fields have expiry times
- * (unix ms):
+ * Reads hashes of all RDB types into a shard: field by field, zipmap, ziplist, listpack, and those whose fields have
+ * expiry times (unix ms):
  *
  *   Redis 7.4                 earliest (8 bytes) | count | per field: 0 or expiry time - earliest + 1 | field | value
  *     in a listpack           earliest | listpack of field, value, expiry time (0 = none)
@@ -26,8 +26,8 @@ const TABLES: ReadonlySet<number> = new Set([
 ]);
 
 /**
- * Reads a value into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a table stays a table, however small. `reserve` claims
- * space in the shard, or throws.
+ * Reads a value into `ks.values.hashes`, where it becomes the open hash. With `keepsForm`, a table stays a table,
+ * however small. `reserve` claims space in the shard, or throws.
  */
 export function readRdbHash(
   ks: Keyspace,
@@ -65,8 +65,8 @@ export function readRdbHash(
 }
 
 /**
- * Works like readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened then. Calls `made` whenever root
- * or encoding may have changed: the caller frees the hash if reading fails.
+ * Works like readRdbHash, for types that are written field by field. Yields after each; other hashes may be opened
+ * then. Calls `made` whenever root or encoding may have changed: the caller frees the hash if reading fails.
  */
 export function* readHashFields(
   ks: Keyspace,

@@ -35,8 +35,8 @@ export class RdbHashWriter {
   }
 
   /**
-   * Begins a hash. `root` is the table of fields or, with `isTimed`, the root block of a hash whose fields have expiry times. `form` is the
-   * RDB_TYPE; rdb-hash-reader.ts describes them.
+   * Begins a hash. `root` is the table of fields or, with `isTimed`, the root block of a hash whose fields have expiry
+   * times. `form` is the RDB_TYPE; rdb-hash-reader.ts describes them.
    */
   begin(root: number, isTimed: boolean, form: number): void {
     const { blocks, out } = this;

@@ -1,6 +1,6 @@
 /**
- * Reads lists and sets of all RDB types. After each change of root or encoding `made` is called: the caller frees the value if reading
- * fails.
+ * Reads lists and sets of all RDB types. After each change of root or encoding `made` is called: the caller frees the
+ * value if reading fails.
  */
 import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
@@ -101,7 +101,9 @@ function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   lists.quick.appendNode(lists.root, sBuf, sStart, sEnd);
 }
 
-/** Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a hash table stays one. */
+/**
+ * Reads a set, and leaves its root and encoding in the registers of `sets`. With `keepsForm`, a hash table stays one.
+ */
 export function readRdbSet(
   ks: Keyspace,
   rdbType: number,

@@ -27,7 +27,10 @@ function writerAt(ks: Keyspace, h: number, dialect: Dialect): RdbValueWriter {
   return writer;
 }
 
-/** Returns a writer whose buf[0, pos) is the payload of entry `h`, valid until the next call. `packs` compresses long strings. */
+/**
+ * Returns a writer whose buf[0, pos) is the payload of entry `h`, valid until the next call. `packs` compresses long
+ * strings.
+ */
 export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dialect = OWN_DIALECT): RdbWriter {
   const writer = writerAt(ks, h, dialect);
   out.clear();

@@ -21,7 +21,10 @@ const ID_BYTES = 16;
 /** Reserves space in the shard, or throws. */
 type Reserve = (bytes: number) => void;
 
-/** Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. Yields after each part. */
+/**
+ * Calls `made` with the root of the new stream before it reads: the caller frees it if reading fails. Yields after each
+ * part.
+ */
 export function* readRdbStream(
   ks: Keyspace,
   rdbType: number,

@@ -1,8 +1,8 @@
 /**
  * Versions, value types and opcodes of the RDB format.
  *
- * Since Redis 7.4, Redis and Valkey give different meanings to the same type numbers: 22 is one kind of hash after the signature `REDIS`
- * and another after `VALKEY`. Here VALKEY_FORM is added to Valkey's numbers.
+ * Since Redis 7.4, Redis and Valkey give different meanings to the same type numbers: 22 is one kind of hash after the
+ * signature `REDIS` and another after `VALKEY`. Here VALKEY_FORM is added to Valkey's numbers.
  */
 /** The version of Redis 7.0. Files and payloads have it unless their dialect needs another (dialects.ts). */
 export const RDB_VERSION = 10;
@@ -17,7 +17,10 @@ export const VALKEY_FORM = 256;
 /** In Valkey's form of hashes, it stands for a field without an expiry time. */
 export const NO_VALKEY_EXPIRY = -1;
 
-/** Types of values. Skein writes string, set, sorted set 2, hash, the compact ones, quicklist 2, and those that dialects.ts names. */
+/**
+ * Types of values. Skein writes string, set, sorted set 2, hash, the compact ones, quicklist 2, and those that
+ * dialects.ts names.
+ */
 export const RDB_TYPE = {
   string: 0,
   list: 1,
@@ -81,12 +84,18 @@ export function isKnownRdbVersion(version: number, isValkey: boolean): boolean {
     : version >= 1 && version <= MAX_REDIS_VERSION;
 }
 
-/** Returns true for an RDB version of Valkey. Payloads of DUMP have no signature, so only their version identifies Valkey. */
+/**
+ * Returns true for an RDB version of Valkey. Payloads of DUMP have no signature, so only their version identifies
+ * Valkey.
+ */
 export function isValkeyVersion(version: number): boolean {
   return version >= MIN_VALKEY_VERSION;
 }
 
-/** Returns the version for a payload of this RDB_TYPE. Servers refuse types that they lack by themselves, so only Valkey's need another one. */
+/**
+ * Returns the version for a payload of this RDB_TYPE. Servers refuse types that they lack by themselves, so only
+ * Valkey's need another one.
+ */
 export function payloadVersionFor(rdbType: number): number {
   return rdbType >= VALKEY_FORM ? MIN_VALKEY_VERSION : RDB_VERSION;
 }

@@ -1,6 +1,7 @@
 /**
- * Reads values of all RDB types: those of Redis 2.6 to 7.2, hashes with field expiry times of Redis 7.4 and Valkey 9, and streams of Redis 8. The
- * result is a structure of the shard that has no key yet; after an error everything is freed.
+ * Reads values of all RDB types: those of Redis 2.6 to 7.2, hashes with field expiry times of Redis 7.4 and Valkey 9,
+ * and streams of Redis 8. The result is a structure of the shard that has no key yet; after an error everything is
+ * freed.
  */
 
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -20,7 +21,9 @@ class OutOfMemoryError extends Error {}
 
 /** Decodes RDB values into the arena of one shard, and leaves each result in its registers. */
 export class RdbValueReader implements ValueSink {
-  /** Registers of `read`: the type; root and encoding of a structure. A string is sBuf[sStart, sEnd) of the RdbReader. */
+  /**
+   * Registers of `read`: the type; root and encoding of a structure. A string is sBuf[sStart, sEnd) of the RdbReader.
+   */
   type = TYPE_STRING;
   root = 0;
   encoding = 0;
@@ -48,8 +51,8 @@ export class RdbValueReader implements ValueSink {
   }
 
   /**
-   * Works like `read`, but yields after about `stepBytes` bytes, and after each part that works on bytes which were read before. Other commands may
-   * run then, and the caller may drop what the registers name.
+   * Works like `read`, but yields after about `stepBytes` bytes, and after each part that works on bytes which were
+   * read before. Other commands may run then, and the caller may drop what the registers name.
    */
   *readInSteps(rdbType: number, from: RdbReader, stepBytes: number): Generator<void, number> {
     this.root = 0;
@@ -81,7 +84,10 @@ export class RdbValueReader implements ValueSink {
     }
   }
 
-  /** Yields between the parts of the types that large values have. `read` does without generators: they would slow down loading. */
+  /**
+   * Yields between the parts of the types that large values have. `read` does without generators: they would slow down
+   * loading.
+   */
   private readParts(rdbType: number, from: RdbReader): Iterable<void> {
     if (rdbType === RDB_TYPE.string) {
       this.type = TYPE_STRING;

@@ -1,6 +1,6 @@
 /**
- * Writes values as RDB, for DUMP, snapshots and effects. Reads the blocks through a view, so that it can write the present value or that
- * of a snapshot; and in steps, so that a huge value does not hold the latch for long.
+ * Writes values as RDB, for DUMP, snapshots and effects. Reads the blocks through a view, so that it can write the
+ * present value or that of a snapshot; and in steps, so that a huge value does not hold the latch for long.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -78,7 +78,9 @@ export class RdbValueWriter extends ViewedEntry {
     return this.type === TYPE_STRING && (this.meta & LARGE) !== 0 && this.word > bytes;
   }
 
-  /** Fills the registers with the bytes of the string, which do not change until `unpinString`. The latch must be held. */
+  /**
+   * Fills the registers with the bytes of the string, which do not change until `unpinString`. The latch must be held.
+   */
   pinString(arena: Arena, snapshot: CopyOnWriteStore): void {
     const { blocks } = this;
     const block = blocks.i32[(this.keyEnd + 3) >> 2];

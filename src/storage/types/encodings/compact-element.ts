@@ -4,7 +4,8 @@
  *   first byte  0xxxxxxx  integer 0 … 127            | 10xxxxxx  string up to 63 bytes
  *               110xxxxx  integer of 13 bits (2)     | 1110xxxx  string up to 4095 bytes (2)
  *               0xf0      string (5)                 | 0xf1 … 0xf4  integer of 16, 24, 32, 64 bits (3, 4, 5, 9)
- *   then the length of all that in 1 to 5 bytes of 7 bits, the lowest bits last; all but the first byte have their top bit set
+ *   then the length of all that in 1 to 5 bytes of 7 bits, the lowest bits last; all but the first byte have their top
+ *   bit set
  */
 const HEADER_BYTES = 6;
 const END = 0xff;

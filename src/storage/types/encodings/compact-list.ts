@@ -1,12 +1,12 @@
 /**
- * A list of short strings and integers in one block. Its bytes are those of a listpack of Redis, so that RDB files and DUMP payloads
- * contain it unchanged.
+ * A list of short strings and integers in one block. Its bytes are those of a listpack of Redis, so that RDB files and
+ * DUMP payloads contain it unchanged.
  *
  *   block:    | lead: bytes of the owner | gap | total bytes u32 | elements u16 | element | element | … | 0xff |
  *   element:  encoding and data, then its length (1 to 5 bytes) for reading backwards                   compact-element.ts
  *
- * A list is the handle of its block. Methods that change it return the handle, which may be another one. Positions (`at`) are byte
- * offsets from `total bytes`; 0 means none.
+ * A list is the handle of its block. Methods that change it return the handle, which may be another one. Positions
+ * (`at`) are byte offsets from `total bytes`; 0 means none.
  *
  * Invariant 1: total bytes counts from its own word to the 0xff inclusive; the block may be longer.
  * Invariant 2: a string that is the canonical text of a 64-bit integer is stored as an integer.
@@ -47,7 +47,10 @@ const MAX_INTEGER_TEXT = 20;
 const TEXT_SLOTS = 8;
 const TEXT_SLOT_BYTES = 24;
 
-/** Reads and changes the compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a change. */
+/**
+ * Reads and changes the compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a
+ * change.
+ */
 export class CompactList {
   readonly arena: Arena;
   /** Bytes before the list in its block. */
@@ -260,7 +263,10 @@ export class CompactList {
     return sameBytes(this.vBuf, this.vStart, bytes, start, length);
   }
 
-  /** Returns the offset of the first element from `at` on that equals bytes[start, end), or 0. Skips `skip` elements after each (1 for pairs). */
+  /**
+   * Returns the offset of the first element from `at` on that equals bytes[start, end), or 0. Skips `skip` elements
+   * after each (1 for pairs).
+   */
   find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
     if (at === 0) return 0;
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
@@ -279,7 +285,10 @@ export class CompactList {
     }
   }
 
-  /** Searches all pairs like `find`, but tries offset `near` first: if fields are set in their order, each is found at once. */
+  /**
+   * Searches all pairs like `find`, but tries offset `near` first: if fields are set in their order, each is found at
+   * once.
+   */
   findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
     if (near !== 0) {
       this.measure(bytes, start, end);
@@ -345,7 +354,10 @@ export class CompactList {
     return this.measure(bytes, start, end);
   }
 
-  /** Inserts bytes[start, end), which must not be in this list, before offset `at`, or at the end if that is 0. Returns the list. */
+  /**
+   * Inserts bytes[start, end), which must not be in this list, before offset `at`, or at the end if that is 0. Returns
+   * the list.
+   */
   insert(h: number, at: number, bytes: Buffer, start: number, end: number): number {
     if (this.insertShort(h, at, bytes, start, end)) return h;
     const size = this.measure(bytes, start, end);
@@ -355,7 +367,9 @@ export class CompactList {
     return h;
   }
 
-  /** Inserts a short string if the block has space for it: the fast path of `insert`. Returns false if it did nothing. */
+  /**
+   * Inserts a short string if the block has space for it: the fast path of `insert`. Returns false if it did nothing.
+   */
   private insertShort(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
     if (!isShortText(bytes, start, end)) return false;
     const length = end - start;
@@ -420,7 +434,10 @@ export class CompactList {
     return h;
   }
 
-  /** Removes up to `count` elements from offset `at` on. Returns the list; `at` is then the offset of the next element, unless `atEnd`. */
+  /**
+   * Removes up to `count` elements from offset `at` on. Returns the list; `at` is then the offset of the next element,
+   * unless `atEnd`.
+   */
   remove(h: number, at: number, count = 1): number {
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
     const base = this.base(h);
@@ -646,8 +663,8 @@ export class CompactList {
   }
 
   /**
-   * Moves the elements from offset `at` on to a new list, whose handle is in `writeOffset` then and whose lead is undefined. Returns the old
-   * list. `at` must be neither 0 nor the first offset.
+   * Moves the elements from offset `at` on to a new list, whose handle is in `writeOffset` then and whose lead is
+   * undefined. Returns the old list. `at` must be neither 0 nor the first offset.
    */
   split(h: number, at: number): number {
     const arena = this.arena;

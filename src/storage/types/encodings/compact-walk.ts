@@ -1,4 +1,7 @@
-/** Reads the elements of a compact list in any buffer: a file, a payload, the block of a snapshot. The list must be valid. */
+/**
+ * Reads the elements of a compact list in any buffer: a file, a payload, the block of a snapshot. The list must be
+ * valid.
+ */
 import { writeInteger } from '../../../resp/numbers.ts';
 import { elementBytes } from './compact-element.ts';
 
@@ -16,7 +19,9 @@ export class CompactWalk {
   private at = 0;
   private readonly number = Buffer.alloc(NUMBER_BYTES);
 
-  /** Begins with the list at buf[start]; returns the number of elements in its header (65535 means that many or more). */
+  /**
+   * Begins with the list at buf[start]; returns the number of elements in its header (65535 means that many or more).
+   */
   begin(buf: Buffer, start: number): number {
     this.buf = buf;
     this.at = start + HEADER_BYTES;

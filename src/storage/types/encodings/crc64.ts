@@ -1,6 +1,6 @@
 /**
- * CRC-64/Jones (reflected, initial value 0): the checksum at the end of RDB files and DUMP payloads. In two halves of 32 bits, eight
- * bytes at a time with eight tables.
+ * CRC-64/Jones (reflected, initial value 0): the checksum at the end of RDB files and DUMP payloads. In two halves of
+ * 32 bits, eight bytes at a time with eight tables.
  */
 import { LastView } from '../../../../native-free-shm/bytes.ts';
 
@@ -60,8 +60,8 @@ export class Crc64 {
   }
 
   /**
-   * Adds this many zero bytes, in logarithmic time. With this, checksums of parts can be combined: each part is followed by
-   * zeros instead of the later parts, and the checksum of the whole is the exclusive or.
+   * Adds this many zero bytes, in logarithmic time. With this, checksums of parts can be combined: each part is
+   * followed by zeros instead of the later parts, and the checksum of the whole is the exclusive or.
    */
   skip(zeros: number): void {
     if (!hasTables) fillTables();

@@ -1,6 +1,6 @@
 /**
- * Reads the elements of a compact list one by one, forwards or backwards. For streams, whose entries are records of several elements.
- * Layout of an element: compact-element.ts.
+ * Reads the elements of a compact list one by one, forwards or backwards. For streams, whose entries are records of
+ * several elements. Layout of an element: compact-element.ts.
  *
  * Registers are valid until the list changes.
  */
@@ -16,7 +16,10 @@ const INT_24 = 0xf2;
 const INT_32 = 0xf3;
 const INT_64 = 0xf4;
 
-/** A cursor over the elements of a compact list in an arena. `open` takes a segment and the byte position of an element in it. */
+/**
+ * A cursor over the elements of a compact list in an arena. `open` takes a segment and the byte position of an element
+ * in it.
+ */
 export class ElementReader {
   buf: Buffer;
   view: DataView;
@@ -24,7 +27,10 @@ export class ElementReader {
   p = 0;
 
   // ---- registers
-  /** True if the element is an integer. Its value is `integer` (rounded beyond ±2^53), or exactly `high` and `low` in two's complement. */
+  /**
+   * True if the element is an integer. Its value is `integer` (rounded beyond ±2^53), or exactly `high` and `low` in
+   * two's complement.
+   */
   isInteger = false;
   integer = Number.NaN;
   high = 0;

@@ -1,6 +1,6 @@
 /**
- * A sorted set of 64-bit integers in one block. Its bytes are those of an intset of Redis, so that RDB files and DUMP payloads contain it
- * unchanged.
+ * A sorted set of 64-bit integers in one block. Its bytes are those of an intset of Redis, so that RDB files and DUMP
+ * payloads contain it unchanged.
  *
  *   block:  | bytes per integer u32: 2, 4 or 8 | integers u32 | integer | integer | …      little endian, the block may be longer
  *
@@ -84,7 +84,10 @@ export class IntSet {
 
   // ---- the probe
 
-  /** Sets the probe to the integer whose canonical text is bytes[start, end). Returns false if it is not a 64-bit integer. */
+  /**
+   * Sets the probe to the integer whose canonical text is bytes[start, end). Returns false if it is not a 64-bit
+   * integer.
+   */
   probeText(bytes: Buffer, start: number, end: number): boolean {
     const length = end - start;
     if (length === 0 || length > MAX_INTEGER_TEXT) return false;

@@ -11,7 +11,10 @@ const MAX_LITERALS = 32;
 const MAX_MATCH = 264;
 const MAX_POSITION = 2 ** 30;
 
-/** Positions count through all inputs, so those of earlier ones are recognized: clearing the table costs more than a short string. */
+/**
+ * Positions count through all inputs, so those of earlier ones are recognized: clearing the table costs more than a
+ * short string.
+ */
 const lastSeen = new Int32Array(1 << HASH_BITS);
 let nextPosition = 1;
 
@@ -103,7 +106,9 @@ export class LzfExpansion {
     this.length = length;
   }
 
-  /** Continues until `pos` is at least `stop`, which must not be beyond the end. Returns false if the data is damaged. */
+  /**
+   * Continues until `pos` is at least `stop`, which must not be beyond the end. Returns false if the data is damaged.
+   */
   runUntil(stop: number): boolean {
     const { from, end, to, length } = this;
     let { pos: i, out } = this;

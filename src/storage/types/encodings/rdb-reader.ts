@@ -1,6 +1,6 @@
 /**
- * Reads the format of RDB files (layout: rdb-writer.ts). Invalid data throws a DamagedRdbError. No length is trusted before the bytes are
- * known to exist.
+ * Reads the format of RDB files (layout: rdb-writer.ts). Invalid data throws a DamagedRdbError. No length is trusted
+ * before the bytes are known to exist.
  */
 import { writeInteger } from '../../../resp/numbers.ts';
 import { LzfExpansion, lzfExpand } from './lzf.ts';
@@ -29,7 +29,9 @@ export class EmptyValueError extends DamagedRdbError {
   }
 }
 
-/** Reads RDB lengths, strings and numbers from buf[pos, end) and advances `pos`. Throws DamagedRdbError on invalid data. */
+/**
+ * Reads RDB lengths, strings and numbers from buf[pos, end) and advances `pos`. Throws DamagedRdbError on invalid data.
+ */
 export class RdbReader {
   buf: Buffer;
   pos: number;
@@ -64,7 +66,10 @@ export class RdbReader {
     return this.buf[this.pos++];
   }
 
-  /** Reads a length, or, if `isSpecial` is set then, the number of a special string encoding. Beyond 2^53 a length is rounded. */
+  /**
+   * Reads a length, or, if `isSpecial` is set then, the number of a special string encoding. Beyond 2^53 a length is
+   * rounded.
+   */
   lengthOrForm(): number {
     const first = this.byte();
     this.isSpecial = false;
@@ -172,7 +177,10 @@ export class RdbReader {
     this.need(packed);
   }
 
-  /** Reads a string like `string`. A long one goes into the buffer that `bufferFor` returns for its length, with a yield after each part. */
+  /**
+   * Reads a string like `string`. A long one goes into the buffer that `bufferFor` returns for its length, with a yield
+   * after each part.
+   */
   *stringInParts(bufferFor: (bytes: number) => Buffer): Generator<void> {
     const begin = this.pos;
     const form = this.lengthOrForm();
@@ -210,7 +218,10 @@ export class RdbReader {
     }
   }
 
-  /** Reads a string like `string`, but copies the bytes to a separate buffer: they stay valid until the next call of `heldString`. */
+  /**
+   * Reads a string like `string`, but copies the bytes to a separate buffer: they stay valid until the next call of
+   * `heldString`.
+   */
   heldString(): void {
     this.string();
     const length = this.sEnd - this.sStart;

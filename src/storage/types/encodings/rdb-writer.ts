@@ -1,5 +1,6 @@
 /**
- * Writes lengths, strings and numbers in the format of RDB files into a growing buffer. Values are made of them in rdb-value-writer.ts.
+ * Writes lengths, strings and numbers in the format of RDB files into a growing buffer. Values are made of them in
+ * rdb-value-writer.ts.
  *
  *   length   00LLLLLL | 01LLLLLL LLLLLLLL | 0x80 and 4 bytes, big-endian | 0x81 and 8 bytes, big-endian
  *   string   length and bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 (little-endian) | 0xc3 compressed length, length, LZF bytes

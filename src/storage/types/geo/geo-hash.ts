@@ -2,7 +2,8 @@
  * Positions as cells of a grid, and cells as numbers: the scores of a geo set, as in Redis.
  *
  *   grid of step s: 2^s cells from longitude -180 to 180, 2^s from latitude -85.05112878 to 85.05112878
- *   score: the cell of step 26 in 52 bits, from the lowest on: latitude bit 0, longitude bit 0, latitude bit 1, longitude bit 1, …
+ *   score: the cell of step 26 in 52 bits, from the lowest on: latitude bit 0, longitude bit 0, latitude bit 1,
+ *   longitude bit 1, …
  *
  * At the upper end of a range the index is 2^s, which has one bit more; a score then has up to 54 bits.
  */
@@ -78,8 +79,8 @@ export class GeoPoint {
   }
 
   /**
-   * Decodes a score that was not made from a position. Like Redis on x86 it converts the score to 64 bits; one that does not fit becomes 0
-   * or the lowest number.
+   * Decodes a score that was not made from a position. Like Redis on x86 it converts the score to 64 bits; one that
+   * does not fit becomes 0 or the lowest number.
    */
   private decodeFar(score: number): void {
     let bits = 0n;

@@ -1,4 +1,6 @@
-/** A polygon on the map of longitudes and latitudes: its edges are straight lines there, and none crosses the date line. */
+/**
+ * A polygon on the map of longitudes and latitudes: its edges are straight lines there, and none crosses the date line.
+ */
 
 const RADIANS = Math.PI / 180;
 

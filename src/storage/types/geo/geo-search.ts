@@ -1,7 +1,7 @@
 /**
- * Searches a geo set: a cell of the grid and its eight neighbours cover a circle, box or polygon, and each cell is a range of scores. Their order
- * is that of Redis, as it decides about the order of results: centre, north, south, east, west, north-east, north-west, south-east,
- * south-west.
+ * Searches a geo set: a cell of the grid and its eight neighbours cover a circle, box or polygon, and each cell is a
+ * range of scores. Their order is that of Redis, as it decides about the order of results: centre, north, south, east,
+ * west, north-east, north-west, south-east, south-west.
  */
 
 import { ScoreRange } from '../sorted-sets/score-range.ts';

@@ -2,7 +2,8 @@
  * The fields of a large hash: a table finds them by name, a heap orders those that have an expiry time.
  *
  *   entry   | hash | bits 0..23 field bytes, 28 HAS_EXPIRY, 30 LARGE | value bytes | field from byte 12, then the value |
- *   with an expiry time   words 3..5 are its low and high half (unix ms) and the position in the heap; the field begins at byte 24
+ *   with an expiry time   words 3..5 are its low and high half (unix ms) and the position in the heap; the field begins
+ *                         at byte 24
  *   LARGE   after the field, on the next multiple of 4, the handle of the block with the value
  *
  * Everything runs under the shard's latch, except reads of pinned blocks.
@@ -121,8 +122,8 @@ export class HashFields {
   // ---- changing
 
   /**
-   * Adds the field that the last `find` did not find, without an expiry time. `given` is a private block (Arena.allocatePrivate) that
-   * already has the value, or 0.
+   * Adds the field that the last `find` did not find, without an expiry time. `given` is a private block
+   * (Arena.allocatePrivate) that already has the value, or 0.
    */
   insertMissing(
     table: number,
@@ -139,7 +140,10 @@ export class HashFields {
     return entry;
   }
 
-  /** Changes the value of a field, and removes its expiry time unless `keeps`. `heap` is 0 if no field has one. Returns the entry. */
+  /**
+   * Changes the value of a field, and removes its expiry time unless `keeps`. `heap` is 0 if no field has one. Returns
+   * the entry.
+   */
   setValue(
     table: number,
     heap: number,
@@ -296,7 +300,10 @@ export class HashFields {
     return entry;
   }
 
-  /** Moves an entry and the block of its value out of sparse slabs. Returns the entry, which the caller stores in the table. */
+  /**
+   * Moves an entry and the block of its value out of sparse slabs. Returns the entry, which the caller stores in the
+   * table.
+   */
   moveEntry(heap: number, old: number, mover: BlockMover): number {
     const entry = mover.move(old);
     const i32 = this.arena.i32[entry >>> SEGMENT_SHIFT];
@@ -322,7 +329,10 @@ export class HashFields {
     return (i32[w + WORD_META] & LARGE) === 0 ? own : own + this.arena.blockBytes(i32[largeWord(i32, w)]);
   }
 
-  /** Returns an upper bound of the bytes that adding fields allocates. `bytes` counts their names and values. `table` 0 means a new table. */
+  /**
+   * Returns an upper bound of the bytes that adding fields allocates. `bytes` counts their names and values. `table` 0
+   * means a new table.
+   */
   growthBytes(table: number, fields: number, bytes: number): number {
     // Blocks come in steps of 16 up to 512 bytes, then of an eighth, then of pages. A large value has two blocks.
     const blocks = fields * (TIMED_FIELD_AT + 40) + bytes * 1.25 + Math.min(fields, bytes / MAX_EMBEDDED_BYTES) * 4096;

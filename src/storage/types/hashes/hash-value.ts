@@ -1,17 +1,20 @@
 /**
  * The hashes of one shard.
  *
- *   encoding 0, "listpack"    root = a compact list of field, value, field, value …, up to the size limits of the settings
+ *   encoding 0, "listpack"    root = a compact list of field, value, field, value …, up to the size limits of the
+ *                             settings
  *   encoding 1, "hashtable"   root = a hash table of fields                                      hash-fields.ts
  *   encoding 2, "hashtable"   some field has an expiry time; the root is a block of four words:
  *                             | hash table | heap of the fields with expiry times | position in the database's heap, -1 = none | key's entry |
  *
- * One hash is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding, which the caller
- * stores in the entry. A `location` is a field's offset in the list, or its entry handle, until the next change.
+ * One hash is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding,
+ * which the caller stores in the entry. A `location` is a field's offset in the list, or its entry handle, until the
+ * next change.
  *
  * Invariant 1: encoding 0 changes to 1 or 2, and never back to 0.
  * Invariant 2: only field-expiries.ts of the keyspace uses words 2 and 3 of an encoding-2 root.
- * Invariant 3: a field is *lapsed* from its expiry time until it is removed: `locate` finds it, `find` and the cursor do not.
+ * Invariant 3: a field is *lapsed* from its expiry time until it is removed: `locate` finds it, `find` and the cursor
+ *              do not.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -40,7 +43,10 @@ const LIST_OWN_BYTES = 7;
 /** Size of the filter for fields of a new hash. */
 const FILTER_SLOTS = 256;
 
-/** Reads and changes the hashes of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding` after a change. */
+/**
+ * Reads and changes the hashes of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding`
+ * after a change.
+ */
 export class Hashes implements ValueKind {
   readonly fields: HashFields;
   readonly list: CompactList;
@@ -72,7 +78,10 @@ export class Hashes implements ValueKind {
   private begun = false;
   /** The offset in a list after the last pair that was set, or 0 if unknown. `set` searches there first. */
   private nextPair = 0;
-  /** True if the open hash was created, not opened. Then the slots of all its fields in `filter` have the value `freshVersion`. */
+  /**
+   * True if the open hash was created, not opened. Then the slots of all its fields in `filter` have the value
+   * `freshVersion`.
+   */
   private isFresh = false;
   private freshVersion = 0;
   private readonly filter = new Int32Array(FILTER_SLOTS);
@@ -186,8 +195,8 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Opens a new, empty hash in the encoding for `fields` fields. `longestBytes` is the length of the longest field or value. `listBytes` is
-   * the sum of `elementBytes`, so that a list does not have to grow.
+   * Opens a new, empty hash in the encoding for `fields` fields. `longestBytes` is the length of the longest field or
+   * value. `listBytes` is the sum of `elementBytes`, so that a list does not have to grow.
    */
   create(fields: number, longestBytes: number, listBytes: number, nowMs: number): void {
     const { limits } = this;
@@ -334,8 +343,8 @@ export class Hashes implements ValueKind {
   }
 
   /**
-   * Sets a field, and returns true if it was absent or lapsed. Removes its expiry time, unless `keeps` is true and it is not lapsed.
-   * `given` is a private block that already has the value, or 0. The bytes must not be in the arena.
+   * Sets a field, and returns true if it was absent or lapsed. Removes its expiry time, unless `keeps` is true and it
+   * is not lapsed. `given` is a private block that already has the value, or 0. The bytes must not be in the arena.
    */
   set(
     fBuf: Buffer,
@@ -455,7 +464,10 @@ export class Hashes implements ValueKind {
     this.encoding = TIMED;
   }
 
-  /** Changes the open hash, in which no field has an expiry time now, to the plain table encoding. The root must not be in a heap. */
+  /**
+   * Changes the open hash, in which no field has an expiry time now, to the plain table encoding. The root must not be
+   * in a heap.
+   */
   makeUntimed(): void {
     const { root } = this;
     this.root = this.word(root, 0);
@@ -469,7 +481,10 @@ export class Hashes implements ValueKind {
     return this.encoding === TIMED;
   }
 
-  /** Sets the expiry time of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Every `location` becomes invalid. */
+  /**
+   * Sets the expiry time of a field in unix ms, or removes it (NO_FIELD_EXPIRY). Requires `makeTimed`. Every `location`
+   * becomes invalid.
+   */
   setExpiry(location: number, expiry: number): void {
     const table = this.word(this.root, 0);
     const heap = this.word(this.root, WORD_HEAP);
@@ -544,7 +559,10 @@ export class Hashes implements ValueKind {
     return count === 0 ? 0 : list.seek(root, 2 * Math.floor((random32() / 2 ** 32) * count));
   }
 
-  /** Visits the fields of a bucket, lapsed ones included. The hash must be a table. The cursor is that of HashTable.scan. */
+  /**
+   * Visits the fields of a bucket, lapsed ones included. The hash must be a table. The cursor is that of
+   * HashTable.scan.
+   */
   scan(cursor: number, visit: (location: number) => void): number {
     return this.fields.table.scan(this.tableOf(this.root, this.encoding), cursor, visit);
   }

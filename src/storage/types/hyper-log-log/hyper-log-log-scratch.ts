@@ -41,7 +41,10 @@ export class HyperLogLogScratch {
     return isDense(this.buf, 0);
   }
 
-  /** Raises a register; becomes dense if the sparse value would exceed `maxSparseBytes`. Returns one of RAISE, never tooLong. */
+  /**
+   * Raises a register; becomes dense if the sparse value would exceed `maxSparseBytes`. Returns one of RAISE, never
+   * tooLong.
+   */
   raise(index: number, height: number, maxSparseBytes: number): number {
     if (!this.isDense) {
       const max = Math.min(maxSparseBytes, MAX_SPARSE_BYTES);

@@ -76,7 +76,10 @@ export class RunWalk {
 
 const walk = new RunWalk();
 
-/** Raises `heights` to the registers of the value buf[start, end), where these are higher. Returns false if the value is damaged. */
+/**
+ * Raises `heights` to the registers of the value buf[start, end), where these are higher. Returns false if the value is
+ * damaged.
+ */
 export function raiseToSparse(heights: Uint8Array, buf: Buffer, start: number, end: number): boolean {
   walk.start(buf, start, end);
   while (walk.next()) {
@@ -131,8 +134,8 @@ export class SparseEditor {
   length = 0;
 
   /**
-   * Raises register `index` to `height`. Returns one of RAISE. tooLong means that nothing changed, because the height is too great or the
-   * value would exceed `maxBytes`.
+   * Raises register `index` to `height`. Returns one of RAISE. tooLong means that nothing changed, because the height
+   * is too great or the value would exceed `maxBytes`.
    */
   raise(buf: Buffer, length: number, index: number, height: number, maxBytes: number): number {
     this.length = length;

@@ -5,8 +5,8 @@
  *   dense body          16384 registers of 6 bits, the lowest bits of a byte first: 12288 bytes
  *   sparse body         runs of equal registers                                                              hyper-log-log-sparse.ts
  *
- * An element raises register (hash mod 2^14) to a height: 1 + the number of zero bits that follow in its hash. The histogram of the
- * heights gives an estimate of the number of different elements.
+ * An element raises register (hash mod 2^14) to a height: 1 + the number of zero bits that follow in its hash. The
+ * histogram of the heights gives an estimate of the number of different elements.
  */
 import { MurmurHash64 } from './murmur-hash.ts';
 
@@ -156,7 +156,10 @@ export class HeightHistogram {
     for (let i = 0; i < REGISTERS; i++) registers[heights[i] & 63]++;
   }
 
-  /** Estimates the cardinality by Ertl's improved estimator ("New cardinality estimation algorithms for HyperLogLog sketches", 2017). */
+  /**
+   * Estimates the cardinality by Ertl's improved estimator ("New cardinality estimation algorithms for HyperLogLog
+   * sketches", 2017).
+   */
   cardinality(): number {
     const { registers } = this;
     let z = REGISTERS * tau((REGISTERS - registers[COUNTED_BITS + 1]) / REGISTERS);

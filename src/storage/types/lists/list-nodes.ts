@@ -3,8 +3,8 @@
  *
  *   block:  | previous node | next node | gap u32 | gap bytes, unused | compact list | unused |
  *
- * A pop at the front widens the gap, a push uses it, and no other element moves. Only when one side is full does the list move
- * within its block, which makes space for many pushes.
+ * A pop at the front widens the gap, a push uses it, and no other element moves. Only when one side is full does the
+ * list move within its block, which makes space for many pushes.
  */
 
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
@@ -85,7 +85,10 @@ export class ListNodes extends CompactList {
     return this.arena.i32[h >>> SEGMENT_SHIFT][((h & OFFSET_MASK) << 2) + GAP];
   }
 
-  /** Makes a gap of at least `size` bytes: moves the list to the middle of its block, or to the end of a longer one. Returns the node. */
+  /**
+   * Makes a gap of at least `size` bytes: moves the list to the middle of its block, or to the end of a longer one.
+   * Returns the node.
+   */
   private widenGap(h: number, size: number): number {
     const { arena } = this;
     const total = this.bytes(h);

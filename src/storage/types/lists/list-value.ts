@@ -4,12 +4,12 @@
  *   encoding 0, "listpack"   root = a compact list, up to the limit of list-max-listpack-size
  *   encoding 1, "quicklist"  root of a chain of compact lists                                          quick-list.ts
  *
- * One list is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding, which the caller
- * stores in the entry. The cursor is at one element: `node` (its compact list) and `at`. A change makes it invalid, unless the method
- * says otherwise.
+ * One list is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding,
+ * which the caller stores in the entry. The cursor is at one element: `node` (its compact list) and `at`. A change
+ * makes it invalid, unless the method says otherwise.
  *
- * Invariant 1: as in Redis, encoding 0 changes to 1 before the list exceeds the limit (`expect`), and 1 to 0 after a change that leaves a
- *              single node with half the limit or less (`settle`).
+ * Invariant 1: as in Redis, encoding 0 changes to 1 before the list exceeds the limit (`expect`), and 1 to 0 after a
+ *              change that leaves a single node with half the limit or less (`settle`).
  * Invariant 2: an empty list exists only within the command that created or emptied it.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -34,7 +34,10 @@ const NEW_LIST_SLACK = 1.2;
 /** The offset of the first element of a compact list. */
 const FIRST_OFFSET = 6;
 
-/** Reads and changes the lists of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding` after a change. */
+/**
+ * Reads and changes the lists of a shard, one at a time. The caller holds the latch, and stores `root` and `encoding`
+ * after a change.
+ */
 export class Lists implements ValueKind {
   readonly compact: CompactList;
   readonly quick: QuickList;
@@ -106,12 +109,18 @@ export class Lists implements ValueKind {
     return this.encoding === COMPACT ? this.compact.count(this.root) : this.quick.count(this.root);
   }
 
-  /** Returns the maximum bytes that pushing elements of `bytes` bytes in all may allocate, including a change of encoding. */
+  /**
+   * Returns the maximum bytes that pushing elements of `bytes` bytes in all may allocate, including a change of
+   * encoding.
+   */
   growthBytes(elements: number, bytes: number): number {
     return bytes * 2 + elements * NODE_BYTES + CHANGE_BYTES;
   }
 
-  /** Frees memory that `create` reserved for the elements and that integers did not need. Call it after a new list has all its elements. */
+  /**
+   * Frees memory that `create` reserved for the elements and that integers did not need. Call it after a new list has
+   * all its elements.
+   */
   cutNew(): void {
     const { root, compact } = this;
     if (this.encoding !== COMPACT || compact.bytes(root) * NEW_LIST_SLACK > this.arena.blockBytes(root)) return;
@@ -123,7 +132,9 @@ export class Lists implements ValueKind {
     return this.compact.elementBytes(buf, start, end);
   }
 
-  /** Changes the encoding if adding elements of `bytes` bytes in all would exceed the limit. Call it before adding them. */
+  /**
+   * Changes the encoding if adding elements of `bytes` bytes in all would exceed the limit. Call it before adding them.
+   */
   expect(elements: number, bytes: number): void {
     if (this.encoding !== COMPACT) return;
     const { compact, root } = this;
@@ -179,7 +190,10 @@ export class Lists implements ValueKind {
     else if (count > 0) this.root = this.compact.remove(this.root, this.compact.seek(this.root, index), count);
   }
 
-  /** Works like `removeRange`, but does not free many elements at once. Returns the root of a quicklist with them for the caller to drop, or 0. */
+  /**
+   * Works like `removeRange`, but does not free many elements at once. Returns the root of a quicklist with them for
+   * the caller to drop, or 0.
+   */
   cutRange(index: number, count: number): number {
     if (this.encoding !== COMPACT) return this.quick.cutRange(this.root, index, count);
     this.removeRange(index, count);

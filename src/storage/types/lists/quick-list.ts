@@ -4,13 +4,15 @@
  *   root (32 bytes):  | first node | last node | elements | nodes | bookmark |
  *   node:             | previous node, 0 = none | next node, 0 = none | … | compact list |              list-nodes.ts
  *
- * A list is the handle of its root, which only defragmentation changes. A *position* is a node and an offset in its compact list. Methods that seek or
- * change leave one in `node` and `at`; all other positions are invalid after a change.
+ * A list is the handle of its root, which only defragmentation changes. A *position* is a node and an offset in its
+ * compact list. Methods that seek or change leave one in `node` and `at`; all other positions are invalid after a
+ * change.
  *
  * Invariant 1: no node is empty; a root without nodes exists only within the command that created or emptied it.
  * Invariant 2: a node grows only within the limits of the settings; an element that exceeds them has a node of its own.
  * Invariant 3: when a node gets another handle, `moved` updates its root and neighbours.
- * Invariant 4: the bookmark is 0 or a node of the chain. Defragmentation continues there, because it could not seek in a short step.
+ * Invariant 4: the bookmark is 0 or a node of the chain. Defragmentation continues there, because it could not seek in
+ *              a short step.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -118,7 +120,10 @@ export class QuickList {
     return bytes > limitBytes(limit) || elements > limitElements(limit);
   }
 
-  /** Decides when a quicklist becomes a listpack again: at half the limits, so that a list does not change back and forth. */
+  /**
+   * Decides when a quicklist becomes a listpack again: at half the limits, so that a list does not change back and
+   * forth.
+   */
   isHalfFilled(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
     if (limit < 0) return bytes <= limitBytes(limit) / 2;
@@ -234,7 +239,10 @@ export class QuickList {
     }
   }
 
-  /** Splits a node before `at`, which is not its start, and adds an element between the halves, to one of them if it has space. */
+  /**
+   * Splits a node before `at`, which is not its start, and adds an element between the halves, to one of them if it has
+   * space.
+   */
   private insertSplitting(
     root: number,
     node: number,
@@ -307,8 +315,8 @@ export class QuickList {
   }
 
   /**
-   * Removes up to `count` elements of one node from a position on, and returns how many. `node` and `at` are then the position of the next
-   * element; `node` is 0 if there is none.
+   * Removes up to `count` elements of one node from a position on, and returns how many. `node` and `at` are then the
+   * position of the next element; `node` is 0 if there is none.
    */
   removeAt(root: number, node: number, at: number, count: number): number {
     const { nodes } = this;
@@ -335,14 +343,20 @@ export class QuickList {
     while (count > 0) count -= this.removeAt(root, this.node, this.at, count);
   }
 
-  /** Works like `removeRange`, but moves a long run of nodes to another list, which the caller frees in steps. Returns its root, or 0. */
+  /**
+   * Works like `removeRange`, but moves a long run of nodes to another list, which the caller frees in steps. Returns
+   * its root, or 0.
+   */
   cutRange(root: number, index: number, count: number): number {
     const cut = this.arena.reserve(ROOT_BYTES) ? this.detach(root, index, index + count) : 0;
     this.removeRange(root, index, cut === 0 ? count : count - this.count(cut));
     return cut;
   }
 
-  /** Moves the nodes that are entirely within elements index … end - 1 to a new list. Returns its root, or 0 if they are too few. */
+  /**
+   * Moves the nodes that are entirely within elements index … end - 1 to a new list. Returns its root, or 0 if they are
+   * too few.
+   */
   private detach(root: number, index: number, end: number): number {
     if (end - index < DETACHED_NODES) return 0;
     this.seekNode(root, index);
@@ -377,7 +391,10 @@ export class QuickList {
 
   // ---- positions
 
-  /** Finds the node of element `index`, and the number of elements and nodes before it, from the nearer end of the chain. */
+  /**
+   * Finds the node of element `index`, and the number of elements and nodes before it, from the nearer end of the
+   * chain.
+   */
   private seekNode(root: number, index: number): void {
     const { nodes } = this;
     const all = this.count(root);
@@ -444,7 +461,10 @@ export class QuickList {
     return false;
   }
 
-  /** Moves the nodes out of sparse slabs. The position of the loop counts the nodes that are left, so that pushes cannot prolong it. */
+  /**
+   * Moves the nodes out of sparse slabs. The position of the loop counts the nodes that are left, so that pushes cannot
+   * prolong it.
+   */
   defragment(root: number, mover: BlockMover): boolean {
     let node = this.word(root, BOOKMARK);
     const hasMore = mover.repeat((left) => {

@@ -7,10 +7,11 @@
  *
  *   entry:  | hash | bits 0..23 member bytes | member from byte 8 |
  *
- * After a change, `root` and `encoding` are the set's new root and encoding, which the caller stores in the entry. Reads and writes
- * require the shard's latch.
+ * After a change, `root` and `encoding` are the set's new root and encoding, which the caller stores in the entry.
+ * Reads and writes require the shard's latch.
  *
- * Invariant 1: encoding 0 changes to 1 or 2, and 1 to 2, but never back. Only a command that stores a whole new set chooses again.
+ * Invariant 1: encoding 0 changes to 1 or 2, and 1 to 2, but never back. Only a command that stores a whole new set
+ *              chooses again.
  * Invariant 2: looking up members changes neither the registers of a SetCursor nor those of the last loaded member.
  */
 
@@ -40,7 +41,9 @@ const LIST = SET_ENCODING.list;
 const TABLE = SET_ENCODING.table;
 const ENCODING_NAMES = ['intset', 'listpack', 'hashtable'];
 
-/** Reads and changes the sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a change. */
+/**
+ * Reads and changes the sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a change.
+ */
 export class Sets implements ValueKind {
   readonly arena: Arena;
   readonly hasher: HalfSipHash;
@@ -114,7 +117,10 @@ export class Sets implements ValueKind {
 
   // ---- creation
 
-  /** Creates an empty set in `root` and `encoding`, in the encoding for up to `members` members. bytes[start, end) is the first one. */
+  /**
+   * Creates an empty set in `root` and `encoding`, in the encoding for up to `members` members. bytes[start, end) is
+   * the first one.
+   */
   create(bytes: Buffer, start: number, end: number, members: number): void {
     const { limits } = this;
     if (members <= limits.setMaxIntsetEntries && this.integers.probeText(bytes, start, end)) {
@@ -132,8 +138,8 @@ export class Sets implements ValueKind {
   }
 
   /**
-   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding.
-   * `root` 0 means a new set.
+   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a
+   * change of encoding. `root` 0 means a new set.
    */
   growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
     if (root !== 0 && encoding === TABLE)
@@ -248,7 +254,9 @@ export class Sets implements ValueKind {
     return true;
   }
 
-  /** Changes a set of integers to a table if it exceeds the limit. Call it after copying the set from a file or payload. */
+  /**
+   * Changes a set of integers to a table if it exceeds the limit. Call it after copying the set from a file or payload.
+   */
   expectIntegers(): void {
     const max = Math.min(this.limits.setMaxIntsetEntries, MAX_INT_SET_ENTRIES);
     if (this.integers.count(this.root) > max) this.convert(TABLE);
@@ -276,7 +284,10 @@ export class Sets implements ValueKind {
     return true;
   }
 
-  /** Changes the set in `root` and `encoding` to encoding 0 if that allows this number of members. All members must be integers. */
+  /**
+   * Changes the set in `root` and `encoding` to encoding 0 if that allows this number of members. All members must be
+   * integers.
+   */
   preferIntegers(): void {
     if (this.encoding === INTEGERS) return;
     const from = this.root;
@@ -393,8 +404,8 @@ function entriesBytes(members: number, memberBytes: number): number {
 }
 
 /**
- * Iterates over the members of a set, which must not change meanwhile. The registers hold the current member until `next`, even if members
- * are looked up in this or other sets.
+ * Iterates over the members of a set, which must not change meanwhile. The registers hold the current member until
+ * `next`, even if members are looked up in this or other sets.
  */
 export class SetCursor {
   mBuf: Buffer = Buffer.alloc(0);

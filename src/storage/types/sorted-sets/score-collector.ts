@@ -1,10 +1,11 @@
 /**
- * Members with scores that a command collects before it changes anything or replies. In private memory of the thread, reused by every
- * command.
+ * Members with scores that a command collects before it changes anything or replies. In private memory of the thread,
+ * reused by every command.
  *
  *   element  its score, and its bytes bytes[starts[i], starts[i] + lengths[i])
- *   index    the hashes of elements 0 … indexed - 1, and slots by open addressing: 1 + number of the element, 0 = free; at most half
- *            full. It is built by the first `find`, so commands that only collect and sort do not pay for it.
+ *   index    the hashes of elements 0 … indexed - 1, and slots by open addressing: 1 + number of the element, 0 = free;
+ *            at most half full. It is built by the first `find`, so commands that only collect and sort do not pay for
+ *            it.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -16,7 +17,10 @@ const FIRST_BYTES = 8192;
 const KEPT_ELEMENTS = 65536;
 const KEPT_BYTES = 4 * 1024 * 1024;
 
-/** A list of members with scores that can be searched and sorted. It copies the members' bytes; `clear` empties it for the next command. */
+/**
+ * A list of members with scores that can be searched and sorted. It copies the members' bytes; `clear` empties it for
+ * the next command.
+ */
 export class ScoreCollector {
   count = 0;
   /** Bytes of all members. */

@@ -36,7 +36,10 @@ export class ScoreRange {
   }
 }
 
-/** Parses one end of a score range as strtod does: the text ends at a zero byte, empty text is 0, too large numbers are infinite. */
+/**
+ * Parses one end of a score range as strtod does: the text ends at a zero byte, empty text is 0, too large numbers are
+ * infinite.
+ */
 function parseEnd(buf: Buffer, start: number, end: number): number {
   const value = parseFloatStrict(buf, start, end);
   if (!Number.isNaN(value)) return value;
@@ -116,7 +119,10 @@ function kindOf(buf: Buffer, start: number, end: number): number {
 
 const COMPARE_LOOP_LIMIT = 48;
 
-/** Returns a negative number, 0 or a positive number if the bytes of `a` sort before, equal to or after those of `b`. A prefix comes first. */
+/**
+ * Returns a negative number, 0 or a positive number if the bytes of `a` sort before, equal to or after those of `b`. A
+ * prefix comes first.
+ */
 export function compareBytes(a: Buffer, aStart: number, aEnd: number, b: Buffer, bStart: number, bEnd: number): number {
   const length = Math.min(aEnd - aStart, bEnd - bStart);
   if (length > COMPARE_LOOP_LIMIT) return a.compare(b, bStart, bEnd, aStart, aEnd);

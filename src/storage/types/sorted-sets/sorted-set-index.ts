@@ -1,5 +1,6 @@
 /**
- * The large encoding of a sorted set: a hash table finds members by their bytes, a tree orders them by (score, member bytes).
+ * The large encoding of a sorted set: a hash table finds members by their bytes, a tree orders them by (score, member
+ * bytes).
  *
  *   root (16 bytes)   | hash table root | ordered tree root | 1 = the table is freed | - |
  *   entry             | hash | bits 0..23 member bytes | score f64 | member from byte 16 |      in both structures
@@ -244,7 +245,10 @@ export class SortedSetIndex implements TieBreak {
 
   // ---- the whole set
 
-  /** Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate. `root` 0 means a new set. */
+  /**
+   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate. `root` 0 means
+   * a new set.
+   */
   growthBytes(root: number, members: number, memberBytes: number): number {
     const table = root === 0 ? 0 : this.tableOf(root);
     const tree = root === 0 ? 0 : this.treeOf(root);

@@ -1,6 +1,6 @@
 /**
- * The small encoding of a sorted set: a compact list of member, score, member, score … in order of (score, member bytes). Offsets are those
- * of members. Scores are stored as in Redis: whole numbers as integers, others as text.
+ * The small encoding of a sorted set: a compact list of member, score, member, score … in order of (score, member
+ * bytes). Offsets are those of members. Scores are stored as in Redis: whole numbers as integers, others as text.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { formatDouble, parseFloatStrict } from '../../../resp/numbers.ts';
@@ -81,7 +81,10 @@ export class SortedSetList {
     return list.insert(h, behind, this.text, 0, length);
   }
 
-  /** Changes the score of the member at `at` from 0 to -0, which only old files contain and no command makes. Returns the list. */
+  /**
+   * Changes the score of the member at `at` from 0 to -0, which only old files contain and no command makes. Returns
+   * the list.
+   */
   setMinusZero(h: number, at: number): number {
     return this.list.replace(h, this.list.next(h, at), MINUS_ZERO, 0, MINUS_ZERO.length);
   }

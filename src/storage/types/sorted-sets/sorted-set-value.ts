@@ -4,8 +4,8 @@
  *   encoding 0, "listpack"   a compact list, up to the limits of the settings      sorted-set-list.ts
  *   encoding 1, "skiplist"   hash table and ordered tree over the same entries     sorted-set-index.ts
  *
- * After a change, `root` and `encoding` are the set's new root and encoding, which the caller stores in the entry. The cursor and the
- * member registers are valid until the next change; looking up members does not move the cursor.
+ * After a change, `root` and `encoding` are the set's new root and encoding, which the caller stores in the entry. The
+ * cursor and the member registers are valid until the next change; looking up members does not move the cursor.
  *
  * Invariant 1: encoding 0 changes to 1, but never back. Only a command that stores a whole new set chooses again.
  * Invariant 2: no score is NaN.
@@ -39,7 +39,10 @@ const { onlyGreater: ONLY_GREATER, onlyLess: ONLY_LESS } = ADD_FLAG;
 /** Results of `add`. `kept` means that the member already has this score. */
 export const ADD_RESULT = { refused: 0, kept: 1, updated: 2, added: 3, notANumber: 4 } as const;
 
-/** Reads and changes the sorted sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a change. */
+/**
+ * Reads and changes the sorted sets of a shard. The caller holds the latch, and stores `root` and `encoding` after a
+ * change.
+ */
 export class SortedSets implements ValueKind {
   readonly index: SortedSetIndex;
   readonly small: SortedSetList;
@@ -106,8 +109,8 @@ export class SortedSets implements ValueKind {
   // ---- creation
 
   /**
-   * Creates an empty set in `root` and `encoding`, in the encoding for `members` members. `longestBytes` is the length of the longest
-   * member, and `allBytes` that of all together.
+   * Creates an empty set in `root` and `encoding`, in the encoding for `members` members. `longestBytes` is the length
+   * of the longest member, and `allBytes` that of all together.
    */
   create(members: number, longestBytes: number, allBytes = 0): void {
     const limits = this.limits;
@@ -119,15 +122,18 @@ export class SortedSets implements ValueKind {
     this.root = isSmall ? this.small.list.create() : this.index.create();
   }
 
-  /** Adds an absent member that comes after all others to the set in `root` and `encoding`. Its encoding must allow the member. */
+  /**
+   * Adds an absent member that comes after all others to the set in `root` and `encoding`. Its encoding must allow the
+   * member.
+   */
   append(buf: Buffer, start: number, end: number, score: number): void {
     if (this.encoding === LIST) this.root = this.small.append(this.root, buf, start, end, score);
     else this.index.append(this.root, buf, start, end, score);
   }
 
   /**
-   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a change of encoding.
-   * `root` 0 means a new set.
+   * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a
+   * change of encoding. `root` 0 means a new set.
    */
   growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
     if (root === 0) return this.index.growthBytes(0, members, memberBytes) + memberBytes + members * LIST_PAIR_BYTES;
@@ -190,8 +196,8 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Adds a member or changes its score, if the ADD_FLAGs in `flags` allow it. Returns an ADD_RESULT; unless that is `refused` or
-   * `notANumber`, `score` is the score of the member. The bytes must not be in the arena.
+   * Adds a member or changes its score, if the ADD_FLAGs in `flags` allow it. Returns an ADD_RESULT; unless that is
+   * `refused` or `notANumber`, `score` is the score of the member. The bytes must not be in the arena.
    */
   add(root: number, encoding: number, buf: Buffer, start: number, end: number, score: number, flags: number): number {
     this.root = root;
@@ -219,7 +225,10 @@ export class SortedSets implements ValueKind {
     return ADD_RESULT.updated;
   }
 
-  /** Restores the score -0, which adding to a list has made 0. Call it after adding such a member from the list of an old file. */
+  /**
+   * Restores the score -0, which adding to a list has made 0. Call it after adding such a member from the list of an
+   * old file.
+   */
   keepMinusZero(buf: Buffer, start: number, end: number): void {
     const { root, small } = this;
     if (this.encoding === LIST) this.root = small.setMinusZero(root, small.find(root, buf, start, end));
@@ -273,8 +282,9 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Removes a range that has most elements of a large set: copies the remaining ones to a new set in `root` and `encoding`, and the caller
-   * drops the old set. Returns false, and changes nothing, if copying is not faster or there is no memory for it.
+   * Removes a range that has most elements of a large set: copies the remaining ones to a new set in `root` and
+   * `encoding`, and the caller drops the old set. Returns false, and changes nothing, if copying is not faster or there
+   * is no memory for it.
    */
   leaveBehind(root: number, encoding: number, rank: number, count: number): boolean {
     const rest = this.count(root, encoding) - count;
@@ -357,8 +367,8 @@ export class SortedSets implements ValueKind {
   }
 
   /**
-   * Returns true if the scores differ. Then `lexRange` depends on the encoding and on the shape of the tree, which a copy does not share.
-   * Moves the cursor.
+   * Returns true if the scores differ. Then `lexRange` depends on the encoding and on the shape of the tree, which a
+   * copy does not share. Moves the cursor.
    */
   hasMixedScores(root: number, encoding: number): boolean {
     this.seekRank(root, encoding, 0);

@@ -1,6 +1,6 @@
 /**
- * The pending entries of a group in the order of time (PendingEntries.timeKey): it finds those that have been idle for long. A group has this
- * tree from its first XNACK or CLAIM on; root 0 means that it has none.
+ * The pending entries of a group in the order of time (PendingEntries.timeKey): it finds those that have been idle for
+ * long. A group has this tree from its first XNACK or CLAIM on; root 0 means that it has none.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';

@@ -3,9 +3,11 @@
  *
  *   32 bytes  | id, 4 words | consumer | delivered ms, low | ms high, 16 bits; times high, 16 bits | times, low |
  *
- * `delivered` is when it was last delivered, and `times` is how often. Both have 48 bits; greater numbers are stored as the maximum.
+ * `delivered` is when it was last delivered, and `times` is how often. Both have 48 bits; greater numbers are stored as
+ * the maximum.
  *
- * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of its XNACK.
+ * XNACK takes an entry from its consumer. A nacked entry has no consumer (0), and in place of the time the number of
+ * its XNACK.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -50,7 +52,10 @@ export class PendingEntries {
     return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
   }
 
-  /** Returns the key that orders entries by delivery time. Nacked ones come before all others, in the order in which they were nacked. */
+  /**
+   * Returns the key that orders entries by delivery time. Nacked ones come before all others, in the order in which
+   * they were nacked.
+   */
   timeKey(entry: number): number {
     const time = this.timeOrNumber(entry);
     return this.consumerOf(entry) === 0 ? time - TWO_48 : time;
@@ -72,7 +77,10 @@ export class PendingEntries {
     return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
   }
 
-  /** Stores `time` (unix ms, or the number of the XNACK) and `times`. The caller has called willChange, or the block is new. */
+  /**
+   * Stores `time` (unix ms, or the number of the XNACK) and `times`. The caller has called willChange, or the block is
+   * new.
+   */
   write(entry: number, time: number, times: number): void {
     const words = this.arena.i32[entry >>> SEGMENT_SHIFT];
     const at = (entry & OFFSET_MASK) << 2;

@@ -1,6 +1,7 @@
 /**
- * Iterates over the entries of a stream from one id to another, forwards or backwards, and reads their fields. Registers are valid until
- * the stream changes. Only one iteration at a time: the cursor uses the position in the tree of nodes.
+ * Iterates over the entries of a stream from one id to another, forwards or backwards, and reads their fields.
+ * Registers are valid until the stream changes. Only one iteration at a time: the cursor uses the position in the tree
+ * of nodes.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -11,7 +12,10 @@ import { DELETED, SAME_FIELDS, type StreamNodes } from './stream-node.ts';
 
 const TWO_32 = 4294967296;
 
-/** A cursor over a range of stream entries. Call `begin`, then `next` for each entry. Deleted entries are skipped by default. */
+/**
+ * A cursor over a range of stream entries. Call `begin`, then `next` for each entry. Deleted entries are skipped by
+ * default.
+ */
 export class StreamCursor {
   // ---- the current entry, after `next` returned true
   readonly id = new StreamId();
@@ -58,8 +62,8 @@ export class StreamCursor {
     this.to.copy(to);
     this.reverse = reverse;
     this.showsDeleted = false;
-    // Start with the last node whose first id is not after `start`, or else with the first node. After XTRIM MINID and XSETID with a lower id,
-    // Redis 7.0 adds entries to a node whose first id is greater than theirs.
+    // Start with the last node whose first id is not after `start`, or else with the first node. After XTRIM MINID and
+    // XSETID with a lower id, Redis 7.0 adds entries to a node whose first id is greater than theirs.
     const start = reverse ? to : from;
     let found: boolean;
     if (start.isZero()) {

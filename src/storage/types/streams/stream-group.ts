@@ -1,5 +1,6 @@
 /**
- * Consumer groups of streams: how far each group has read, and which entries were delivered to a consumer but not acknowledged.
+ * Consumer groups of streams: how far each group has read, and which entries were delivered to a consumer but not
+ * acknowledged.
  *
  *   groups     hash table by name (its root is in the stream's root)
  *   group      | hash | name bytes | last delivered id | entries read i64 | pending | consumers | released | … | name from byte 64
@@ -10,7 +11,8 @@
  *                0      1            2             4               6
  *   own        ordered tree by id of the entries that are pending with this consumer
  *
- * Invariant 1: `pending` holds exactly the entries of all `own` trees, and those that are nacked; the others name their consumer.
+ * Invariant 1: `pending` holds exactly the entries of all `own` trees, and those that are nacked; the others name their
+ *              consumer.
  * Invariant 2: only defragmentation moves the blocks of groups and consumers.
  * Invariant 3: entries read is -1 if their number is unknown; active ms is -1 if the consumer never got an entry.
  */
@@ -43,10 +45,15 @@ const MAX_WORD = 0xffffffff;
 const MAX_HIGH = 0x7fffffff;
 /** Blocks of a group or consumer besides its pending entries. */
 const GROUP_EFFORT = 6;
-/** A consumer with more pending entries does not move, because all of them name it and would have to change in one step. */
+/**
+ * A consumer with more pending entries does not move, because all of them name it and would have to change in one step.
+ */
 const MAX_PENDING_TO_MOVE = 64;
 
-/** Reads and changes the consumer groups and consumers of a shard's streams. Both are handles; the caller holds the latch. */
+/**
+ * Reads and changes the consumer groups and consumers of a shard's streams. Both are handles; the caller holds the
+ * latch.
+ */
 export class StreamGroups {
   readonly groupTable: HashTable;
   readonly consumerTable: HashTable;
@@ -224,7 +231,10 @@ export class StreamGroups {
     return this.word(group, GROUP_NACKED);
   }
 
-  /** Delivers the entry `id` to a consumer, and returns its pending entry. `entry` is the existing pending entry of this id, or 0. */
+  /**
+   * Delivers the entry `id` to a consumer, and returns its pending entry. `entry` is the existing pending entry of this
+   * id, or 0.
+   */
   deliver(group: number, entry: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
     const own = this.ownOf(consumer);
     if (entry === 0) return this.pending.add(group, own, consumer, id, deliveredMs, times);
@@ -392,7 +402,9 @@ export class StreamGroups {
 
   // ---- defragmentation
 
-  /** Moves the groups of a table, which may be 0, with all their blocks. Returns true if the next step must continue. */
+  /**
+   * Moves the groups of a table, which may be 0, with all their blocks. Returns true if the next step must continue.
+   */
   defragment(table: number, mover: BlockMover): boolean {
     const moveConsumer = (consumer: number): number => this.moveConsumer(consumer, mover);
     const moveOwn = (consumer: number) => mover.moveTree(this.pending.own, mover.moveAt(consumer, CONSUMER_OWN));

@@ -1,6 +1,6 @@
 /**
- * Ids of stream entries: two unsigned numbers of 64 bits, milliseconds and sequence, each kept as two words of 32 bits. So every
- * id is exact, and no bigint is made for the ids that occur in practice.
+ * Ids of stream entries: two unsigned numbers of 64 bits, milliseconds and sequence, each kept as two words of 32 bits.
+ * So every id is exact, and no bigint is made for the ids that occur in practice.
  *
  *   in a block, four words:  | ms high | ms low | seq high | seq low |
  *   as text:                 ms-seq, decimal
@@ -180,7 +180,10 @@ export class StreamId {
     return `${(BigInt(this.msHigh) << 32n) + BigInt(this.msLow)}-${(BigInt(this.seqHigh) << 32n) + BigInt(this.seqLow)}`;
   }
 
-  /** Parses `ms-seq`, `ms` or `ms-*` in buf[start, end); returns an ID_FORM. With `lastOfMs`, `ms` alone means its last id, not its first. */
+  /**
+   * Parses `ms-seq`, `ms` or `ms-*` in buf[start, end); returns an ID_FORM. With `lastOfMs`, `ms` alone means its last
+   * id, not its first.
+   */
   parse(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
     let i = start;
     let ms = 0;
@@ -210,7 +213,10 @@ export class StreamId {
     return ID_FORM.whole;
   }
 
-  /** Parses everything but short numbers: the slow path of `parse`. As in Redis, a NUL byte ends the text, and numbers are what strtoull accepts. */
+  /**
+   * Parses everything but short numbers: the slow path of `parse`. As in Redis, a NUL byte ends the text, and numbers
+   * are what strtoull accepts.
+   */
   private parseOdd(buf: Buffer, start: number, end: number, lastOfMs: boolean): number {
     if (end - start > MAX_ARGUMENT_BYTES) return ID_FORM.none;
     let text = buf.toString('latin1', start, end);
@@ -231,8 +237,8 @@ export class StreamId {
   }
 
   /**
-   * Parses an end of an interval: an id, `(` and an id, `-` or `+`. If `isStart` is true, an id without a sequence means the first one of
-   * its millisecond. Returns an INTERVAL_END; the caller steps over an excluded id.
+   * Parses an end of an interval: an id, `(` and an id, `-` or `+`. If `isStart` is true, an id without a sequence
+   * means the first one of its millisecond. Returns an INTERVAL_END; the caller steps over an excluded id.
    */
   parseEnd(buf: Buffer, start: number, end: number, isStart: boolean): number {
     if (end - start > 1 && buf[start] === OPEN) {

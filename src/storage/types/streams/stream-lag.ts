@@ -1,6 +1,7 @@
 /**
- * How far a group is behind. Counting the entries after an id would be slow, so their number is computed from the number of entries ever
- * added, and reported only if it is certain. It is uncertain after XDEL has deleted entries between others.
+ * How far a group is behind. Counting the entries after an id would be slow, so their number is computed from the
+ * number of entries ever added, and reported only if it is certain. It is uncertain after XDEL has deleted entries
+ * between others.
  */
 import { StreamId } from './stream-id.ts';
 import { STREAM_FIRST_ID, STREAM_LAST_ID, STREAM_MAX_DELETED_ID, type Streams } from './stream-value.ts';
@@ -36,7 +37,9 @@ export function entriesUpTo(streams: Streams, root: number, id: StreamId): bigin
   return toFirst === 0 ? added - length + 1n : UNKNOWN;
 }
 
-/** Computes a group's entries read again. Call it after the group has got everything up to `id`, wherever it was before. */
+/**
+ * Computes a group's entries read again. Call it after the group has got everything up to `id`, wherever it was before.
+ */
 export function recount(streams: Streams, root: number, group: number, id: StreamId): void {
   const upTo = entriesUpTo(streams, root, id);
   // It can be negative after XSETID.
@@ -44,8 +47,8 @@ export function recount(streams: Streams, root: number, group: number, id: Strea
 }
 
 /**
- * Counts that a group that had got everything up to `before` gets the next entry, `id`. Adds one to its entries read if no entry between
- * the two can have been deleted or trimmed; otherwise computes the number again.
+ * Counts that a group that had got everything up to `before` gets the next entry, `id`. Adds one to its entries read if
+ * no entry between the two can have been deleted or trimmed; otherwise computes the number again.
  */
 export function countNext(streams: Streams, root: number, group: number, before: StreamId, id: StreamId): void {
   const { groups } = streams;

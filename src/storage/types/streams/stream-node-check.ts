@@ -1,6 +1,7 @@
 /**
- * Checks that a compact list from a file or client has the format of a stream node (stream-node.ts), and counts its entries. Refuses only
- * what no server writes and what the code here could not read. Works on plain bytes, without an arena.
+ * Checks that a compact list from a file or client has the format of a stream node (stream-node.ts), and counts its
+ * entries. Refuses only what no server writes and what the code here could not read. Works on plain bytes, without an
+ * arena.
  */
 import { elementBytes } from '../encodings/compact-element.ts';
 import { DELETED, SAME_FIELDS } from './stream-node.ts';
@@ -8,8 +9,8 @@ import { DELETED, SAME_FIELDS } from './stream-node.ts';
 const LIST_HEADER_BYTES = 6;
 const END = 0xff;
 /**
- * Elements that the last element of an entry counts, besides names and values: flags and two differences. An entry with its own names also
- * has their number.
+ * Elements that the last element of an entry counts, besides names and values: flags and two differences. An entry with
+ * its own names also has their number.
  */
 const SHORT_ENTRY = 3;
 const LONG_ENTRY = 4;
@@ -63,8 +64,9 @@ export class NodeEntries {
   deleted = 0;
 
   /**
-   * Counts the entries of the compact list at buf[start], which must be valid (`isSoundCompactList`), without trusting the counts in its
-   * master entry. Returns false if it is not a node, or has no entries. All entries may be deleted: trimming by an id leaves such nodes.
+   * Counts the entries of the compact list at buf[start], which must be valid (`isSoundCompactList`), without trusting
+   * the counts in its master entry. Returns false if it is not a node, or has no entries. All entries may be deleted:
+   * trimming by an id leaves such nodes.
    */
   count(buf: Buffer, start: number): boolean {
     this.live = this.deleted = 0;

@@ -1,17 +1,17 @@
 /**
- * The nodes of a stream: each has up to some hundred successive entries in one block. They are a compact list in exactly the format of
- * Redis, so that RDB files contain it unchanged.
+ * The nodes of a stream: each has up to some hundred successive entries in one block. They are a compact list in
+ * exactly the format of Redis, so that RDB files contain it unchanged.
  *
  *   block:   | first id, 4 words | compact list |
  *   list:    | count | deleted | F | F field names | 0 |  then entries                              "master entry"
  *   entry:   | flags | ms - first ms | seq - first seq | values |  elements before this  |          with SAME_FIELDS
  *            | flags | ms - first ms | seq - first seq | n | name value name value … |  elements before this  |
  *
- * A node is the handle of its block. Methods that add an entry return the node. If that is another one, the old one is unchanged, and the
- * caller releases it.
+ * A node is the handle of its block. Methods that add an entry return the node. If that is another one, the old one is
+ * unchanged, and the caller releases it.
  *
- * Invariant 1: the list has `count` + `deleted` entries, at least one; a deleted one has the flag DELETED and keeps its bytes.
- *              `count` may be 0, as in Redis: XDEL removes a node with its last entry, XTRIM MINID may leave it.
+ * Invariant 1: the list has `count` + `deleted` entries, at least one; a deleted one has the flag DELETED and keeps its
+ *              bytes. `count` may be 0, as in Redis: XDEL removes a node with its last entry, XTRIM MINID may leave it.
  * Invariant 2: differences of ids are two's complement of 64 bits; ids ascend.
  * Invariant 3: at least SLACK_BYTES are free after the list, so that the counts can grow even if no memory is left.
  */
@@ -48,7 +48,10 @@ export interface EntrySource {
 
 /** Works on any node of one arena. Its registers describe the node that was opened last. */
 export class StreamNodes extends CompactList {
-  /** `openEntries` moves it to the first entry of a node. The node's master entry has `masterFields` names, from `namesAt` on. */
+  /**
+   * `openEntries` moves it to the first entry of a node. The node's master entry has `masterFields` names, from
+   * `namesAt` on.
+   */
   readonly reader: ElementReader;
   live = 0;
   deleted = 0;
@@ -60,7 +63,10 @@ export class StreamNodes extends CompactList {
     this.reader = new ElementReader(arena);
   }
 
-  /** Returns the maximum bytes that an entry, even with a master entry, adds to a list. `bytes` counts its names and values. */
+  /**
+   * Returns the maximum bytes that an entry, even with a master entry, adds to a list. `bytes` counts its names and
+   * values.
+   */
   static entryBytes(pairs: number, bytes: number): number {
     return bytes + (pairs * 2 + FIXED_ELEMENTS) * ELEMENT_EXTRA_BYTES;
   }
@@ -69,7 +75,10 @@ export class StreamNodes extends CompactList {
     id.load(this.arena.i32[node >>> SEGMENT_SHIFT], (node & OFFSET_MASK) << 2);
   }
 
-  /** Creates a node with one entry. `bytes` counts its names and values, and `expectedBytes` is the expected length of the list. */
+  /**
+   * Creates a node with one entry. `bytes` counts its names and values, and `expectedBytes` is the expected length of
+   * the list.
+   */
   begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): number {
     const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
@@ -90,8 +99,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Adds an entry at the end of a node whose master entry is open, and returns the node. `bytes` counts its names and values. A new block
-   * has space for at most `maxCapacityBytes`, unless the list is longer.
+   * Adds an entry at the end of a node whose master entry is open, and returns the node. `bytes` counts its names and
+   * values. A new block has space for at most `maxCapacityBytes`, unless the list is longer.
    */
   add(
     node: number,
@@ -135,7 +144,10 @@ export class StreamNodes extends CompactList {
     return true;
   }
 
-  /** Makes space for `bytes` more in the list. Returns the node, for which willChange was called, or a copy in a longer block. */
+  /**
+   * Makes space for `bytes` more in the list. Returns the node, for which willChange was called, or a copy in a longer
+   * block.
+   */
   private widened(node: number, bytes: number, maxCapacityBytes: number): number {
     const arena = this.arena;
     const total = this.bytes(node);
@@ -161,7 +173,9 @@ export class StreamNodes extends CompactList {
     return next;
   }
 
-  /** Copies a full node to a shorter block if its block is much too long and there is memory for it. Returns the node. */
+  /**
+   * Copies a full node to a shorter block if its block is much too long and there is memory for it. Returns the node.
+   */
   settled(node: number): number {
     const total = this.bytes(node);
     const need = NODE_LEAD_BYTES + total + SLACK_BYTES;
@@ -170,8 +184,8 @@ export class StreamNodes extends CompactList {
   }
 
   /**
-   * Creates a node with the first id `id` from the bytes of a list in a file or payload. The caller has checked the list and counted its
-   * entries (stream-node-check.ts).
+   * Creates a node with the first id `id` from the bytes of a list in a file or payload. The caller has checked the
+   * list and counted its entries (stream-node-check.ts).
    */
   adopt(id: StreamId, bytes: Buffer, start: number, end: number, live: number, deleted: number): number {
     const node = this.create(end - start + SLACK_BYTES);
@@ -184,7 +198,9 @@ export class StreamNodes extends CompactList {
 
   // ---- counts
 
-  /** Reads the master entry into `live`, `deleted`, `masterFields` and `namesAt`. Moves the reader to the first name. */
+  /**
+   * Reads the master entry into `live`, `deleted`, `masterFields` and `namesAt`. Moves the reader to the first name.
+   */
   openMaster(node: number): void {
     const reader = this.reader;
     reader.open(node >>> SEGMENT_SHIFT, this.base(node) + LIST_HEADER_BYTES);

@@ -1,10 +1,12 @@
 /**
  * Entries that a group has delivered and that are not acknowledged.
  *
- * Each entry (pending-entry.ts) is in two trees, ordered by id: that of the group (`tree`) and that of its consumer (`own`); a nacked one
- * only in the first. A third tree can have those of the group in the order of time (pending-by-time.ts).
+ * Each entry (pending-entry.ts) is in two trees, ordered by id: that of the group (`tree`) and that of its consumer
+ * (`own`); a nacked one only in the first. A third tree can have those of the group in the order of time
+ * (pending-by-time.ts).
  *
- * Words of a group's block (stream-group.ts) that belong to this file: GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED, GROUP_NACKS_F64.
+ * Words of a group's block (stream-group.ts) that belong to this file: GROUP_PENDING, GROUP_BY_TIME, GROUP_NACKED,
+ * GROUP_NACKS_F64.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -49,7 +51,9 @@ export class StreamPending {
     return this.groupWord(group, GROUP_PENDING);
   }
 
-  /** Returns the maximum bytes that `entries` deliveries may allocate. `own` is the consumer's tree, or 0 for a new one. */
+  /**
+   * Returns the maximum bytes that `entries` deliveries may allocate. `own` is the consumer's tree, or 0 for a new one.
+   */
   growthBytes(entries: number, group: number, own: number): number {
     const byTime = this.byTimeOf(group);
     return (
@@ -68,7 +72,10 @@ export class StreamPending {
     return id.compareWith(this.arena.i32[entry >>> SEGMENT_SHIFT], (entry & OFFSET_MASK) << 2) === 0 ? entry : 0;
   }
 
-  /** Moves the cursor of `this.tree` to the first entry from this id on, or returns false. `tree` is the root of a group's or a consumer's tree. */
+  /**
+   * Moves the cursor of `this.tree` to the first entry from this id on, or returns false. `tree` is the root of a
+   * group's or a consumer's tree.
+   */
   seek(tree: number, id: StreamId): boolean {
     this.order.probe.copy(id);
     return this.tree.seek(tree, id.treeKey(), false);
@@ -109,7 +116,10 @@ export class StreamPending {
     return entry;
   }
 
-  /** Delivers an entry again. `fromOwn` is the tree of its current consumer, or 0 if it has none. `toOwn` is that of the new one, `consumer`. */
+  /**
+   * Delivers an entry again. `fromOwn` is the tree of its current consumer, or 0 if it has none. `toOwn` is that of the
+   * new one, `consumer`.
+   */
   deliver(
     group: number,
     entry: number,
@@ -130,7 +140,10 @@ export class StreamPending {
     this.byTime.put(this.byTimeOf(group), entry);
   }
 
-  /** Takes an entry from its consumer, whose tree is `own` (0 if it has no consumer). The group must have a tree by time. */
+  /**
+   * Takes an entry from its consumer, whose tree is `own` (0 if it has no consumer). The group must have a tree by
+   * time.
+   */
   nack(group: number, entry: number, own: number, times: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.leaveConsumer(group, own, entry);
@@ -170,8 +183,8 @@ export class StreamPending {
   }
 
   /**
-   * Puts the copy of an entry into its consumer's tree `own` (0 if it has no consumer) and the tree by time, and frees the old block. The
-   * caller updates the group's tree.
+   * Puts the copy of an entry into its consumer's tree `own` (0 if it has no consumer) and the tree by time, and frees
+   * the old block. The caller updates the group's tree.
    */
   replace(group: number, own: number, old: number, entry: number): void {
     const { probe } = this.order;
@@ -210,7 +223,9 @@ export class StreamPending {
 
   // ---- RDB lists the entries of a group first, and their consumers later
 
-  /** Adds an entry that is not pending yet. The group must not be used until `assign` or `assignNacked` has taken it. */
+  /**
+   * Adds an entry that is not pending yet. The group must not be used until `assign` or `assignNacked` has taken it.
+   */
   addUnassigned(group: number, id: StreamId, deliveredMs: number, times: number): void {
     const entry = this.insert(group, id, id.treeKey());
     this.entries.setConsumer(entry, UNASSIGNED);
@@ -246,7 +261,10 @@ export class StreamPending {
     return this.groupWord(group, GROUP_BY_TIME);
   }
 
-  /** Returns the maximum bytes that `openByTime` and `more` deliveries after it may allocate for that tree, or 0 if it exists already. */
+  /**
+   * Returns the maximum bytes that `openByTime` and `more` deliveries after it may allocate for that tree, or 0 if it
+   * exists already.
+   */
   byTimeBytes(group: number, more: number): number {
     const count = this.tree.count(this.treeOf(group));
     return this.byTimeOf(group) === 0 ? this.byTime.tree.growthBytes(count + more, 0) : 0;

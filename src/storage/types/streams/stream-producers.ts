@@ -1,5 +1,6 @@
 /**
- * Idempotent producers: which entries of a stream were added under which id of their producer, so that XADD can tell a repetition.
+ * Idempotent producers: which entries of a stream were added under which id of their producer, so that XADD can tell a
+ * repetition.
  *
  *   root (48 bytes)  | duration s | max ids  | table | first producer | last producer | ids | added f64 | duplicates f64 | - |
  *                      0            1          2       3                4               5     6           8                10
@@ -25,7 +26,10 @@ import type { StreamId } from './stream-id.ts';
 
 /** The longest name of a producer and the longest id, in bytes. */
 export const MAX_PRODUCER_ID_BYTES = 0xfffffe;
-/** What RDB files hold for a stream that never had producers: default settings, no producers, no ids added, no repetitions. */
+/**
+ * What RDB files hold for a stream that never had producers: default settings, no producers, no ids added, no
+ * repetitions.
+ */
 export const NO_PRODUCERS: readonly number[] = [100, 100, 0, 0, 0];
 /** The maximum values of the settings. */
 export const MAX_IDMP_DURATION_S = 86_400;
@@ -143,7 +147,10 @@ export class StreamProducers {
     );
   }
 
-  /** Loads the id of the entry that the producer has added under `id`. Returns false if there is none, or if it is older than `sinceMs`. */
+  /**
+   * Loads the id of the entry that the producer has added under `id`. Returns false if there is none, or if it is older
+   * than `sinceMs`.
+   */
   find(root: number, name: Buffer, id: Buffer, sinceMs: number, entryId: StreamId): boolean {
     const producer = this.findProducer(root, name);
     if (producer === 0) return false;
@@ -171,8 +178,8 @@ export class StreamProducers {
   }
 
   /**
-   * Records that the producer has added the entry `entryId` under `id`, replacing an earlier record of this id. Frees its oldest ids if it
-   * has more than `max`, and some ids that are older than `sinceMs`.
+   * Records that the producer has added the entry `entryId` under `id`, replacing an earlier record of this id. Frees
+   * its oldest ids if it has more than `max`, and some ids that are older than `sinceMs`.
    */
   add(root: number, name: Buffer, id: Buffer, entryId: StreamId, max: number, sinceMs: number): void {
     let producer = this.findProducer(root, name);

@@ -1,9 +1,9 @@
 /**
- * Computes how many nodes the radix tree of Redis would have for a stream, because XINFO reports it. Its keys are the 16-byte first ids of
- * the stream's nodes.
+ * Computes how many nodes the radix tree of Redis would have for a stream, because XINFO reports it. Its keys are the
+ * 16-byte first ids of the stream's nodes.
  *
- * Such a tree has a node at each branching (`partings`), one for each run of one or more bytes between two branchings, and one for the end
- * of each key.
+ * Such a tree has a node at each branching (`partings`), one for each run of one or more bytes between two branchings,
+ * and one for the end of each key.
  */
 import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import type { StreamId } from './stream-id.ts';
@@ -19,7 +19,9 @@ function writeKey(id: StreamId, to: Buffer): void {
   to.writeUInt32BE(id.seqLow, 12);
 }
 
-/** Returns the number of nodes in Redis's radix tree for this stream. Overwrites `id` and moves the cursor of `tree`. */
+/**
+ * Returns the number of nodes in Redis's radix tree for this stream. Overwrites `id` and moves the cursor of `tree`.
+ */
 export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNodes, id: StreamId): number {
   if (!tree.first(nodesRoot)) return 1;
   let last = Buffer.alloc(KEY_BYTES);
@@ -41,7 +43,10 @@ export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNo
   return count + close(partings, -1, KEY_BYTES);
 }
 
-/** Goes back from the end of the last key to depth `shared`, where the next key branches off. Returns the number of nodes on that way. */
+/**
+ * Goes back from the end of the last key to depth `shared`, where the next key branches off. Returns the number of
+ * nodes on that way.
+ */
 function close(partings: number[], shared: number, end: number): number {
   let count = 0;
   let below = end;

@@ -1,6 +1,6 @@
 /**
- * Trims a stream entry by entry, where whole nodes cannot be freed unseen: some entries have to stay, or each deleted one is reported. For
- * XADD and XTRIM with DELREF or ACKED.
+ * Trims a stream entry by entry, where whole nodes cannot be freed unseen: some entries have to stay, or each deleted
+ * one is reported. For XADD and XTRIM with DELREF or ACKED.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -34,11 +34,12 @@ export class SelectiveTrim {
   private readonly marks: number[] = [];
 
   /**
-   * Deletes the oldest entries down to `maxLength`, or all before `minId`, as far as the judge takes them. `way` is one of TRIM. Stops
-   * before a node that might take the number over `limit` (0 means no limit). Returns how many were deleted.
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`, as far as the judge takes them. `way` is one
+   * of TRIM. Stops before a node that might take the number over `limit` (0 means no limit). Returns how many were
+   * deleted.
    *
-   * As in Redis, the node that has more entries than are left to delete is the last one, also if the judge keeps some of them. A Redis master
-   * sends the command as it came, so its replica must stop at the same entry.
+   * As in Redis, the node that has more entries than are left to delete is the last one, also if the judge keeps some
+   * of them. A Redis master sends the command as it came, so its replica must stop at the same entry.
    */
   run(
     arena: Arena,

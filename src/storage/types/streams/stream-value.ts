@@ -11,7 +11,8 @@
  *
  * Invariant 1: length is the sum of the counts of all nodes. First id is the smallest one, 0-0 where length is 0.
  * Invariant 2: no entry, except deleted ones, has an id greater than last id. Removing entries does not change last id.
- * Invariant 3: encoding 0 is a stream. The others are never the value of a key, but parts that were removed and are freed in steps.
+ * Invariant 3: encoding 0 is a stream. The others are never the value of a key, but parts that were removed and are
+ *              freed in steps.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -57,7 +58,10 @@ MAX_ID.setMax();
 /** What `trim` deletes: the oldest entries beyond a maximal length, or all before an id. */
 export const TRIM = { none: 0, maxLength: 1, minId: 2 } as const;
 
-/** Reads and changes the streams of a shard. A stream is its root handle, which only defragmentation changes. The caller holds the latch. */
+/**
+ * Reads and changes the streams of a shard. A stream is its root handle, which only defragmentation changes. The caller
+ * holds the latch.
+ */
 export class Streams implements ValueKind {
   readonly cursor: StreamCursor;
   readonly groups: StreamGroups;
@@ -148,7 +152,9 @@ export class Streams implements ValueKind {
     return (words[((root & OFFSET_MASK) << 2) + STREAM_GROUPS] = this.groups.groupTable.create());
   }
 
-  /** Returns the root of the ids of idempotent producers, or 0 if there are none. The settings of the server then apply. */
+  /**
+   * Returns the root of the ids of idempotent producers, or 0 if there are none. The settings of the server then apply.
+   */
   producersOf(root: number): number {
     return this.word(root, STREAM_PRODUCERS);
   }
@@ -172,7 +178,10 @@ export class Streams implements ValueKind {
     return (present + entry) * 2 + this.tree.growthBytes(1, nodes);
   }
 
-  /** Adds an entry; its id must be greater than the last one. `bytes` counts its names and values, and is at most MAX_NODE_BYTES. */
+  /**
+   * Adds an entry; its id must be greater than the last one. `bytes` counts its names and values, and is at most
+   * MAX_NODE_BYTES.
+   */
   add(root: number, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
     const { arena, tree, nodes, limits } = this;
     const words = arena.i32[root >>> SEGMENT_SHIFT];
@@ -216,16 +225,16 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Frees the nodes of a stream of length 0, which contain only deleted entries. Their ids may be greater than that of the next entry,
-   * because XSETID can lower the last id.
+   * Frees the nodes of a stream of length 0, which contain only deleted entries. Their ids may be greater than that of
+   * the next entry, because XSETID can lower the last id.
    */
   private dropDeleted(root: number): void {
     while (this.tree.last(this.nodesOf(root))) this.dropNode(root, this.tree.entry());
   }
 
   /**
-   * Returns true, and opens the node's master entry, if its first id is not before `id`. Redis makes such nodes. A new node for `id` would
-   * come before this one, so this one gets the entry even if it is full.
+   * Returns true, and opens the node's master entry, if its first id is not before `id`. Redis makes such nodes. A new
+   * node for `id` would come before this one, so this one gets the entry even if it is full.
    */
   private beginsBehind(node: number, id: StreamId): boolean {
     this.nodes.firstId(node, this.other);
@@ -244,8 +253,9 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Adds a node after all others, from the bytes of a list in a file or payload, whose entries `entries` has counted. Returns false if its
-   * first id is not after that of the last node. `finishLoad` later sets the first id of the stream and checks the order of all ids.
+   * Adds a node after all others, from the bytes of a list in a file or payload, whose entries `entries` has counted.
+   * Returns false if its first id is not after that of the last node. `finishLoad` later sets the first id of the
+   * stream and checks the order of all ids.
    */
   addNode(
     root: number,
@@ -290,7 +300,10 @@ export class Streams implements ValueKind {
     return this.cursor.next();
   }
 
-  /** Deletes an entry and updates the first and the greatest deleted id. Returns false if there is no entry with this id. */
+  /**
+   * Deletes an entry and updates the first and the greatest deleted id. Returns false if there is no entry with this
+   * id.
+   */
   remove(root: number, id: StreamId): boolean {
     if (!this.find(root, id)) return false;
     const { arena, nodes, cursor } = this;
@@ -334,8 +347,8 @@ export class Streams implements ValueKind {
   }
 
   /**
-   * Deletes the oldest entries down to `maxLength`, or all before `minId`; `way` is one of TRIM. With `approximate` it deletes only whole
-   * nodes. It deletes at most `limit` entries (0 means no limit), and returns how many.
+   * Deletes the oldest entries down to `maxLength`, or all before `minId`; `way` is one of TRIM. With `approximate` it
+   * deletes only whole nodes. It deletes at most `limit` entries (0 means no limit), and returns how many.
    */
   trim(root: number, way: number, maxLength: number, minId: StreamId, approximate: boolean, limit: number): number {
     const { tree, nodes } = this;
@@ -388,7 +401,9 @@ export class Streams implements ValueKind {
     id.seqLow = low >>> 0;
   }
 
-  /** Marks up to `max` entries of a node as deleted, the oldest first, and only those before `minId`. Returns how many. */
+  /**
+   * Marks up to `max` entries of a node as deleted, the oldest first, and only those before `minId`. Returns how many.
+   */
   private trimNode(node: number, max: number, minId: StreamId | null): number {
     const { arena, nodes, id } = this;
     const reader = nodes.reader;
@@ -412,7 +427,10 @@ export class Streams implements ValueKind {
 
   // ---- for stream-selective-trim.ts
 
-  /** Corrects the counts of a node after `marked` of its entries got the flag DELETED, or frees it if no others are left. */
+  /**
+   * Corrects the counts of a node after `marked` of its entries got the flag DELETED, or frees it if no others are
+   * left.
+   */
   settleMarked(root: number, node: number, marked: number): void {
     this.nodes.openMaster(node);
     if (this.nodes.live === marked) return this.dropNode(root, node);
@@ -420,7 +438,10 @@ export class Streams implements ValueKind {
     this.nodes.changeCounts(node, -marked, marked);
   }
 
-  /** Updates the root after `settleMarked` has run for all nodes. `hole` is the last deleted entry that had an older one before it, or 0-0. */
+  /**
+   * Updates the root after `settleMarked` has run for all nodes. `hole` is the last deleted entry that had an older one
+   * before it, or 0-0.
+   */
   settleTrim(root: number, deleted: number, hole: StreamId): void {
     this.arena.willChange(root);
     this.setLength(root, this.length(root) - deleted);

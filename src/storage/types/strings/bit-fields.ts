@@ -1,6 +1,6 @@
 /**
- * Integers of 1 to 64 bits at any bit of a byte range, most significant bit first, and what happens when a value overflows. Fields of
- * up to EXACT_BITS are numbers, longer ones bigints.
+ * Integers of 1 to 64 bits at any bit of a byte range, most significant bit first, and what happens when a value
+ * overflows. Fields of up to EXACT_BITS are numbers, longer ones bigints.
  */
 
 /** The sum of a field of this many bits and an increment below 2^EXACT_BITS is exact as a number. */
@@ -17,7 +17,9 @@ export const OVERFLOW = {
 } as const;
 export type Overflow = (typeof OVERFLOW)[keyof typeof OVERFLOW];
 
-/** Returns the unsigned field of `bits` (1 … 53) bits at `bitOffset` from buf[start]; bytes from `end` on read as zero. */
+/**
+ * Returns the unsigned field of `bits` (1 … 53) bits at `bitOffset` from buf[start]; bytes from `end` on read as zero.
+ */
 function readUnsigned(buf: Buffer, start: number, end: number, bitOffset: number, bits: number): number {
   let at = start + Math.floor(bitOffset / 8);
   let skip = bitOffset & 7;
@@ -91,7 +93,10 @@ export function writeBigField(buf: Buffer, start: number, bitOffset: number, bit
   if (bits > lowBits) writeUnsigned(buf, start, bitOffset, bits - lowBits, Number(unsigned >> 32n));
 }
 
-/** Returns what to store in the field for the exact `value`, or NaN if it overflows and must fail. `bits` must be at most EXACT_BITS. */
+/**
+ * Returns what to store in the field for the exact `value`, or NaN if it overflows and must fail. `bits` must be at
+ * most EXACT_BITS.
+ */
 export function fitField(value: number, bits: number, signed: boolean, overflow: Overflow): number {
   const size = 2 ** bits;
   const min = signed ? -size / 2 : 0;

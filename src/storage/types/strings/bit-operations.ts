@@ -1,8 +1,8 @@
 /**
  * Bitwise operations over several ranges of bytes. Shorter ranges are extended with zeros.
  *
- * Works piece by piece: copies a piece of each source into aligned words that fit into the first-level cache, combines them there, and
- * copies the result out.
+ * Works piece by piece: copies a piece of each source into aligned words that fit into the first-level cache, combines
+ * them there, and copies the result out.
  */
 const PIECE_BYTES = 8192;
 const PIECE_WORDS = PIECE_BYTES >> 2;

@@ -1,7 +1,8 @@
 /**
  * Counts and finds bits in ranges of bytes. Bit 0 is the most significant bit of the first byte, as in Redis bitmaps.
  *
- * Copies long ranges piece by piece into one aligned block of words: unaligned sources are copied as fast as aligned ones.
+ * Copies long ranges piece by piece into one aligned block of words: unaligned sources are copied as fast as aligned
+ * ones.
  */
 const PIECE_BYTES = 16384;
 /** Shorter ranges are read byte by byte: a call to copy costs as much. */
@@ -25,7 +26,10 @@ function loadPiece(buf: Buffer, start: number, length: number, padding: number):
   return padded >> 2;
 }
 
-/** Counts the set bits in words[0, count), where count is a multiple of four. Four words are summed together: no byte of the sum overflows. */
+/**
+ * Counts the set bits in words[0, count), where count is a multiple of four. Four words are summed together: no byte of
+ * the sum overflows.
+ */
 function onesInWords(count: number): number {
   let ones = 0;
   for (let i = 0; i < count; i += 4) {
@@ -95,8 +99,8 @@ function firstOther(buf: Buffer, start: number, end: number, skipped: number): n
 }
 
 /**
- * Returns the position of the first bit that is `bit` (0 or 1) among the bits `firstBit` to `lastBit` (both included, counted from
- * buf[start]), or -1.
+ * Returns the position of the first bit that is `bit` (0 or 1) among the bits `firstBit` to `lastBit` (both included,
+ * counted from buf[start]), or -1.
  */
 export function findBit(buf: Buffer, start: number, firstBit: number, lastBit: number, bit: number): number {
   if (firstBit > lastBit) return -1;

@@ -1,8 +1,8 @@
 /**
  * The longest common subsequence of two byte ranges (LCS): its length, or its parts.
  *
- * Fills the table of lengths row by row: length(i, j) is that of the first i bytes of a and the first j bytes of b. Keeps only one row,
- * and, if the parts are needed, one bit per cell: which neighbour was longer.
+ * Fills the table of lengths row by row: length(i, j) is that of the first i bytes of a and the first j bytes of b.
+ * Keeps only one row, and, if the parts are needed, one bit per cell: which neighbour was longer.
  */
 
 export interface ByteRange {
@@ -32,7 +32,10 @@ function fillRow(row: Uint32Array, byte: number, b: ByteRange, width: number): v
   }
 }
 
-/** Works like fillRow, and sets the bit of each cell whose upper neighbour is longer than its left one, from up[upStart] on. */
+/**
+ * Works like fillRow, and sets the bit of each cell whose upper neighbour is longer than its left one, from up[upStart]
+ * on.
+ */
 function fillRowAndBits(row: Uint32Array, byte: number, b: ByteRange, width: number, up: Uint8Array, upStart: number) {
   const { buf, start } = b;
   let diagonal = 0;
@@ -58,8 +61,8 @@ export interface CommonRuns {
 }
 
 /**
- * Returns a longest common subsequence. If there are several, it is the one found from the end of the table, moving left (in b) if both
- * neighbours are equally long, as Redis does. Takes O(a × b) time and a × b / 8 bytes of memory.
+ * Returns a longest common subsequence. If there are several, it is the one found from the end of the table, moving
+ * left (in b) if both neighbours are equally long, as Redis does. Takes O(a × b) time and a × b / 8 bytes of memory.
  */
 export function commonRuns(a: ByteRange, b: ByteRange): CommonRuns {
   const height = a.end - a.start;

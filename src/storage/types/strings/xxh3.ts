@@ -1,6 +1,6 @@
 /**
- * XXH3 with 64 bits and seed 0, the digest of DIGEST and IFDEQ. Clients compute it, too, so every bit counts.
- * Up to 240 bytes and the last steps are computed in bigints. Longer input runs through eight 64-bit sums, kept as 32-bit halves.
+ * XXH3 with 64 bits and seed 0, the digest of DIGEST and IFDEQ. Clients compute it, too, so every bit counts. Up to 240
+ * bytes and the last steps are computed in bigints. Longer input runs through eight 64-bit sums, kept as 32-bit halves.
  */
 
 const MASK = (1n << 64n) - 1n;

@@ -15,8 +15,8 @@ const RESULTS = /^ERR (no such key|value is not an integer)/;
 const CLOSED = new ReplyError('CLOSED by the server');
 const LINEARIZABLE = ['LOG', 'INDEX', 'LEASE'];
 /**
- * A machine with this many open requests gets new ones at a lower rate. They must not stop, because a stale read shows only in a request
- * sent after another leader's write.
+ * A machine with this many open requests gets new ones at a lower rate. They must not stop, because a stale read shows
+ * only in a request sent after another leader's write.
  */
 const CROWD = 16;
 const CROWDED_PAUSE_MS = 100;
@@ -61,7 +61,10 @@ export class GroupClients {
     return this.pools.filter((pool) => pool.machine.isUp && hasCapacity(pool));
   }
 
-  /** Runs `work` on a connection to some machine, in `mode` or a linearizable read mode. Returns undefined if there was no connection. */
+  /**
+   * Runs `work` on a connection to some machine, in `mode` or a linearizable read mode. Returns undefined if there was
+   * no connection.
+   */
   async use<T>(area: number, work: (send: Send) => Promise<T>, mode?: Command): Promise<T | undefined> {
     const { usable, roll } = this;
     if (usable.length === 0) return undefined;

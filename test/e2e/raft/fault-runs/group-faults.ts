@@ -1,4 +1,7 @@
-/** The faults that can hit a group. Each function starts a fault and returns its repair. To add one, add an entry to FAULTS. */
+/**
+ * The faults that can hit a group. Each function starts a fault and returns its repair. To add one, add an entry to
+ * FAULTS.
+ */
 import type { Roll } from '../../checkers/list-append-clients.ts';
 import type { GroupMachine } from './group-machine.ts';
 import type { MachineGroup } from './machine-group.ts';

@@ -138,7 +138,10 @@ export class GroupMachine {
     return reply;
   }
 
-  /** Returns the INFO raft fields of each region, plus some of the node and the ids of the `members`. The list is empty if the server does not reply. */
+  /**
+   * Returns the INFO raft fields of each region, plus some of the node and the ids of the `members`. The list is empty
+   * if the server does not reply.
+   */
   async regions(): Promise<Record<string, string>[]> {
     const info = String(await this.ask('INFO', 'raft'));
     const members = Array.from(info.matchAll(/^raft_member(\d+):/gm), ([, id]) => id);

@@ -1,4 +1,7 @@
-/** Transactions of all kinds on lists in several shards, and reads at followers. Their history must be strictly serializable. */
+/**
+ * Transactions of all kinds on lists in several shards, and reads at followers. Their history must be strictly
+ * serializable.
+ */
 import { deepStrictEqual } from 'node:assert';
 import type { Reply } from '../../../support/reply-reader.ts';
 import type { Command } from '../../../support/resp-client.ts';
@@ -67,7 +70,10 @@ export class ListLoad implements CheckedLoad {
     return { kind: 'append', key, value: String(this.values++) };
   }
 
-  /** `reply` holds the replies of the steps, null for a conflict, or an error. Returns whether the transaction took effect. */
+  /**
+   * `reply` holds the replies of the steps, null for a conflict, or an error. Returns whether the transaction took
+   * effect.
+   */
   private record(kind: string, callMs: number, steps: Steps, reply: Reply): boolean {
     const outcome = reply === null ? 'fail' : outcomeOf(reply);
     const operations = outcome === 'ok' ? steps.map((step, i) => withReply(step, (reply as Reply[])[i])) : steps;

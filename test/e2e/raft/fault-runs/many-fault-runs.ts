@@ -1,7 +1,8 @@
 /**
  *   npm run test:long -- raft-faults [--runs 200] [--seconds 30] [--parallel 1] [--seed N] [--kinds 'kill -9,split']
  *
- * A seed fixes the settings and the order of the faults, not the timing. An invalid run is still checked, but does not count.
+ * A seed fixes the settings and the order of the faults, not the timing. An invalid run is still checked, but does not
+ * count.
  */
 import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

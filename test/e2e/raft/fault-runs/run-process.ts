@@ -4,7 +4,10 @@ import { PacedLoad } from './paced-load.ts';
 import type { RunResult } from './run-in-namespace.ts';
 import type { RunPlan } from './run-plan.ts';
 
-/** Checks the histories, the data and the logs. Returns the counts of the run, with how often the logs match each of `effects`. */
+/**
+ * Checks the histories, the data and the logs. Returns the counts of the run, with how often the logs match each of
+ * `effects`.
+ */
 export async function checkEnd(
   group: MachineGroup,
   load: PacedLoad,

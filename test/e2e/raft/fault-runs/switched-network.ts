@@ -1,6 +1,7 @@
 /**
- * Network namespaces on one bridge. The bridge is in the namespace of this process, which must be a new one (`unshare --net`). There is no
- * outside route, and the kernel removes everything when the process exits. Faults affect only the traffic between hosts.
+ * Network namespaces on one bridge. The bridge is in the namespace of this process, which must be a new one
+ * (`unshare --net`). There is no outside route, and the kernel removes everything when the process exits. Faults affect
+ * only the traffic between hosts.
  */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';

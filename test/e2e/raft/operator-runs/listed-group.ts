@@ -1,4 +1,7 @@
-/** Three members with the same `raft-peers`, as an orchestrator runs them. Nothing here sends a command that changes the group. */
+/**
+ * Three members with the same `raft-peers`, as an orchestrator runs them. Nothing here sends a command that changes the
+ * group.
+ */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { get } from 'node:http';
@@ -35,7 +38,10 @@ export class ListedGroup extends MachineGroup {
     await Promise.all(machines.map((machine) => this.launch(machine)));
   }
 
-  /** Starts a member, and does not wait for it. A list of addresses has the present ones, but running members keep their old list. */
+  /**
+   * Starts a member, and does not wait for it. A list of addresses has the present ones, but running members keep their
+   * old list.
+   */
   async launch(machine: GroupMachine): Promise<void> {
     const peers = this.machines.map(({ name, address }) => (this.plan.listsNames ? name : address));
     machine.role = { 'raft-peers': peers.join(), 'http-bind': machine.address, 'http-port': HTTP_PORT };
@@ -86,7 +92,10 @@ export class ListedGroup extends MachineGroup {
     if (this.groupIds.add(id).size > 1) throw new Error(`there are two groups: ${[...this.groupIds]}`);
   }
 
-  /** Waits until the three running servers are the voters of every region, the group has no other member, and all are ready. */
+  /**
+   * Waits until the three running servers are the voters of every region, the group has no other member, and all are
+   * ready.
+   */
   async untilWhole(): Promise<void> {
     await this.until('three voters, and no other member', async () => {
       const views = await this.views();

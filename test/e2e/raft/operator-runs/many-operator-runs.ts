@@ -1,5 +1,6 @@
 /**
- *   npm run test:long -- raft-operator-faults [--runs 100] [--parallel 3] [--seed N] [--faults 2] [--kinds 'upgrade,wiped disk']
+ *   npm run test:long -- raft-operator-faults [--runs 100] [--parallel 3] [--seed N] [--faults 2] [--kinds
+ *   'upgrade,wiped disk']
  *
  * A seed fixes the settings, the faults and their details, not the timing. `--faults` is their number in each run.
  */

@@ -1,4 +1,7 @@
-/** What operators and orchestrators do to a group. Each function returns when all servers run again: the rest is up to the group. */
+/**
+ * What operators and orchestrators do to a group. Each function returns when all servers run again: the rest is up to
+ * the group.
+ */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import type { Command } from '../../../support/resp-client.ts';
 import { pauseFor } from '../../../support/wait-until.ts';
@@ -83,7 +86,8 @@ async function restoreOldCopy(scene: Scene): Promise<void> {
   await load.untilProgress('after the copy');
   await stop(scene, victim, pick(roll, ENDS));
   putBack();
-  // An old copy and a member that lags would be a majority without some acknowledged writes, which is outside the guarantee.
+  // An old copy and a member that lags would be a majority without some acknowledged writes, which is outside the
+  // guarantee.
   await group.untilCurrent();
   await group.launch(victim);
 }
@@ -93,7 +97,10 @@ function inSomeOrder({ group, roll }: Scene): GroupMachine[] {
   return group.machines.map(() => rest.splice(roll(rest.length), 1)[0]);
 }
 
-/** Stops the next member as soon as /readyz of the last one answers 200. The two that run must then be able to serve alone. */
+/**
+ * Stops the next member as soon as /readyz of the last one answers 200. The two that run must then be able to serve
+ * alone.
+ */
 async function restartInTurn(scene: Scene): Promise<void> {
   const { group, load, roll } = scene;
   const moves = roll(2) === 0;
@@ -106,7 +113,10 @@ async function restartInTurn(scene: Scene): Promise<void> {
   }
 }
 
-/** Fills the disks, and waits until their members say so. An orchestrator may then restart one. Returns the function that frees the space. */
+/**
+ * Fills the disks, and waits until their members say so. An orchestrator may then restart one. Returns the function
+ * that frees the space.
+ */
 async function fillDisks(scene: Scene, machines: GroupMachine[]): Promise<() => void> {
   const { group, roll, victim } = scene;
   const repairs = machines.map((machine) => machine.fillDisk());

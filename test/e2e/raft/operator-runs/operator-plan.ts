@@ -13,10 +13,15 @@ export interface OperatorPlan extends RunPlan {
   readonly previous?: ServerCommand;
 }
 
-/** These processes live for seconds, so the optimizing compilers and the threads of the collector would cost more than they gain. */
+/**
+ * These processes live for seconds, so the optimizing compilers and the threads of the collector would cost more than
+ * they gain.
+ */
 const SHORT_LIVED = ['--no-turbofan', '--no-maglev', '--single-threaded-gc'];
 
-/** Few large bursts share their log entries, which keeps a run cheap. On an overloaded machine the clients hold back. */
+/**
+ * Few large bursts share their log entries, which keeps a run cheap. On an overloaded machine the clients hold back.
+ */
 const PACE: Pace = { burst: 16, burstMs: 200, crowd: 8, progress: 80 };
 
 /** Draws `count` different faults from `among`. An upgrade comes first, so that the others hit the present version. */

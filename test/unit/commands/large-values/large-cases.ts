@@ -1,4 +1,7 @@
-/** All cases of commands on large values, and the commands that need none. test/unit/commands/large-data.test.ts finds missing ones. */
+/**
+ * All cases of commands on large values, and the commands that need none. test/unit/commands/large-data.test.ts finds
+ * missing ones.
+ */
 
 import { LARGE_BLOOM } from './large-bloom.ts';
 import { each, type LargeGroup, one, words } from './large-case.ts';

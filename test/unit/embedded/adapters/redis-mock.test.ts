@@ -1,4 +1,7 @@
-/** The same scenarios against the drop-in and against ioredis-mock. The second list is the table of differences in the guide. */
+/**
+ * The same scenarios against the drop-in and against ioredis-mock. The second list is the table of differences in the
+ * guide.
+ */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
 import { afterEach, describe, expect, test, vi } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Every command that an attached thread runs itself leaves the server's memory as it was, and replies what the server replies. The reader is in
- * the server's thread here, so nothing else runs between two looks at the memory.
+ * Every command that an attached thread runs itself leaves the server's memory as it was, and replies what the server
+ * replies. The reader is in the server's thread here, so nothing else runs between two looks at the memory.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

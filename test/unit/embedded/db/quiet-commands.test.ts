@@ -1,4 +1,6 @@
-/** The short way of `server.db` is taken when nobody else has to hear of a command, and left as soon as somebody has to. */
+/**
+ * The short way of `server.db` is taken when nobody else has to hear of a command, and left as soon as somebody has to.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-/** The methods of `server.db` for search. `expectResult` has the compiler check each result against its declared type. */
+/**
+ * The methods of `server.db` for search. `expectResult` has the compiler check each result against its declared type.
+ */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';

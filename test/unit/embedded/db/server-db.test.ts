@@ -1,4 +1,7 @@
-/** `server.db` beside the rest of the server. test/e2e/differential/library-calls.test.ts compares the results of all methods. */
+/**
+ * `server.db` beside the rest of the server. test/e2e/differential/library-calls.test.ts compares the results of all
+ * methods.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

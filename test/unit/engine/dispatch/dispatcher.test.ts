@@ -203,7 +203,8 @@ describe('memory', () => {
     while (worker.send(client, 'SET', `k${keys}`, value) === OK) keys++;
     expect(keys).toBeGreaterThan(1000);
     expect(worker.send(client, 'EXPIRE', 'k0', '100')).toBe(':1\r\n');
-    // Commands that need memory but must not be rejected share the emergency reserve. Keys can be deleted even when it is used up.
+    // Commands that need memory but must not be rejected share the emergency reserve. Keys can be deleted even when it
+    // is used up.
     let moved = 0;
     while (moved < keys && worker.send(client, 'EXPIRE', `k${moved}`, '100') === ':1\r\n') moved++;
     for (const command of [['DEL', 'k1'], ['UNLINK', 'k2'], ['FLUSHALL']]) {

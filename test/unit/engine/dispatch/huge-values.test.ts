@@ -1,6 +1,6 @@
 /**
- * Checks that freeing a huge value causes no long pause. The command that drops it frees only a few blocks, and so does each
- * maintenance step under the latch. The work is measured in blocks, not in time.
+ * Checks that freeing a huge value causes no long pause. The command that drops it frees only a few blocks, and so does
+ * each maintenance step under the latch. The work is measured in blocks, not in time.
  */
 import { describe, expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
@@ -10,7 +10,10 @@ import { InProcess } from '../../commands/in-process.ts';
 
 const MEMBERS = 24_000;
 const ARGUMENTS = 2000;
-/** The max blocks that a command or a step with a budget of 32 may free. A member has its own block or shares one with hundreds. */
+/**
+ * The max blocks that a command or a step with a budget of 32 may free. A member has its own block or shares one with
+ * hundreds.
+ */
 const MAX_BLOCKS = 200;
 const STEP_BUDGET = 32;
 

@@ -1,6 +1,7 @@
 /**
- * Long values are copied outside the latch. While one worker copies, another runs commands on the same key, and all clients must
- * see whole values in one order. The tests force this overlap by running those commands from inside the copy functions.
+ * Long values are copied outside the latch. While one worker copies, another runs commands on the same key, and all
+ * clients must see whole values in one order. The tests force this overlap by running those commands from inside the
+ * copy functions.
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -280,7 +281,8 @@ test('commands that run during the copies of other commands are linearizable', (
         expect(two.send(b, ...act.words)).toBe(effect.reply);
       };
       for (const { outer, atIn, atOut } of rounds) {
-        // The outer command takes effect under the latch: after what runs during its copy in, and before what runs during its copy out.
+        // The outer command takes effect under the latch: after what runs during its copy in, and before what runs
+        // during its copy out.
         let expected: string | null = null;
         const happen = (): void => {
           const effect = outer.apply(value);

@@ -1,4 +1,7 @@
-/** The setting memory-rule: each rule limits the memory of its keys, and its policy decides which of them may be evicted. */
+/**
+ * The setting memory-rule: each rule limits the memory of its keys, and its policy decides which of them may be
+ * evicted.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { applySettings, type SettingsTargets } from '../../../../src/server/worker/settings-effects.ts';

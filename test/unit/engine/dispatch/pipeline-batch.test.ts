@@ -1,4 +1,7 @@
-/** Checks that pipelined commands under one latch behave as if run one by one, and that waiting threads get the latch in between. */
+/**
+ * Checks that pipelined commands under one latch behave as if run one by one, and that waiting threads get the latch in
+ * between.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';

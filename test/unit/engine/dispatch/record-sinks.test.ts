@@ -1,4 +1,7 @@
-/** Tests a second record sink beside the journals. Running its records in order as client commands must rebuild the same data. */
+/**
+ * Tests a second record sink beside the journals. Running its records in order as client commands must rebuild the same
+ * data.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../src/engine/api/records/operation.ts';

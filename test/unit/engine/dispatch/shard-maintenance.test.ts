@@ -14,7 +14,9 @@ interface Setup {
   maintenance: ShardMaintenance;
 }
 
-/** Sets up a worker with expired keys in every shard, and maintenance whose clock advances by `stepMs` on every read. */
+/**
+ * Sets up a worker with expired keys in every shard, and maintenance whose clock advances by `stepMs` on every read.
+ */
 function setup(stepMs: number, owns: (shard: number) => boolean, isAbandoned: (shard: number) => boolean): Setup {
   const rig = new WorkerRig({ shards: SHARDS });
   const [worker] = rig.workers;

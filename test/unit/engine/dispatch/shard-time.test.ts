@@ -40,7 +40,10 @@ function twoShards() {
   return { rig, worker, client, send, a: rig.keyOf(0), b: rig.keyOf(1) };
 }
 
-/** Shard 0 is an hour ahead and has 100 expired keys and an expired field. Shard 1 follows the clock, and its key `b` has 500 ms left. */
+/**
+ * Shard 0 is an hour ahead and has 100 expired keys and an expired field. Shard 1 follows the clock, and its key `b`
+ * has 500 ms left.
+ */
 function withShardAhead() {
   const all = twoShards();
   const { rig, send, b } = all;

@@ -1,4 +1,6 @@
-/** Tests blocked clients across several workers and shards in one thread: who is served, when, and what is cleaned up. */
+/**
+ * Tests blocked clients across several workers and shards in one thread: who is served, when, and what is cleaned up.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { INTEREST, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import { type RigClient, type RigWorker, WorkerRig } from './worker-rig.ts';

@@ -1,6 +1,7 @@
 /**
- * Runs several workers in one thread, without sockets. Each has its own executor and dispatcher on the same shared memory, and
- * rings to the others. Nothing runs by itself: `poll` replaces wake-ups. Tests can hold latches as an outside thread.
+ * Runs several workers in one thread, without sockets. Each has its own executor and dispatcher on the same shared
+ * memory, and rings to the others. Nothing runs by itself: `poll` replaces wake-ups. Tests can hold latches as an
+ * outside thread.
  */
 
 import { Counters } from '../../../../native-free-shm/sync/counters.ts';
@@ -208,8 +209,8 @@ export class RigWorker {
       byId: () => null,
       markAllChanges() {},
     });
-    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends a slice, because
-    // the system may suspend this thread at any time.
+    // Work that takes more than one event loop iteration is left for the test to continue. Only a test's own clock ends
+    // a slice, because the system may suspend this thread at any time.
     const cleanup = new DeferredCleanup(
       () => (rig.uptimeMs === systemClock.uptimeMs ? 0 : rig.uptimeMs()),
       () => {},
@@ -312,7 +313,10 @@ export class RigWorker {
     return new RigClient(this);
   }
 
-  /** Sends one command. Returns the reply and appends it to the client's replies, or returns null if the command is parked. */
+  /**
+   * Sends one command. Returns the reply and appends it to the client's replies, or returns null if the command is
+   * parked.
+   */
   send(client: RigClient, ...words: (string | number | Buffer)[]): string | null {
     const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
     for (const word of words) {

@@ -7,7 +7,10 @@ import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
-/** Returns a server with these event classes enabled. `take` returns the events as `event key`, prefixed with the database unless it is 0. */
+/**
+ * Returns a server with these event classes enabled. `take` returns the events as `event key`, prefixed with the
+ * database unless it is 0.
+ */
 function listening(letters: string) {
   const server = new InProcess({ shards: 2 });
   const { pushes } = server.server;

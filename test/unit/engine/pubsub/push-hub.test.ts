@@ -1,4 +1,6 @@
-/** Tests the hubs of two workers on the same memory, without sockets: who receives what, and what the other worker sees. */
+/**
+ * Tests the hubs of two workers on the same memory, without sockets: who receives what, and what the other worker sees.
+ */
 import { describe, expect, test } from 'vitest';
 import { HeapAccount, HeapBudget } from '../../../../native-free-shm/heap-budget.ts';
 import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';

@@ -1,4 +1,7 @@
-/** Checks that scripts cannot reach JavaScript or leave state for the next script. CVEs of single libraries are tested with those. */
+/**
+ * Checks that scripts cannot reach JavaScript or leave state for the next script. CVEs of single libraries are tested
+ * with those.
+ */
 import { expect, test } from 'vitest';
 import { InProcess } from '../../commands/in-process.ts';
 

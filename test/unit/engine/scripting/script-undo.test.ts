@@ -1,6 +1,6 @@
 /**
- * A script that hits a busy latch is rolled back (rule "scripts can be undone"). The data that clients see must be restored byte for
- * byte, and the arena block for block.
+ * A script that hits a busy latch is rolled back (rule "scripts can be undone"). The data that clients see must be
+ * restored byte for byte, and the arena block for block.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Tests races in the slot gate: the table changes or a key moves while a request waits. test/e2e/cluster compares replies with Redis. */
+/**
+ * Tests races in the slot gate: the table changes or a key moves while a request waits. test/e2e/cluster compares
+ * replies with Redis.
+ */
 import { beforeEach, expect, test } from 'vitest';
 import type { SlotLayout, SlotNode } from '../../../../src/features/cluster/redirects/slot-table.ts';
 import { slotOf } from '../../../../src/storage/keyspace/slot.ts';

@@ -1,4 +1,6 @@
-/** The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them. */
+/**
+ * The replies and records of the JSON commands, as RedisJSON's documentation and the tests of its clients give them.
+ */
 import { expect, test, vi } from 'vitest';
 import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
 import { allMatches } from '../../../../src/features/json/path/select-values.ts';

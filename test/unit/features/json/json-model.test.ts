@@ -1,4 +1,7 @@
-/** Random changes agree with a plain model of JavaScript values, whatever the size of the pieces, and all memory comes back. */
+/**
+ * Random changes agree with a plain model of JavaScript values, whatever the size of the pieces, and all memory comes
+ * back.
+ */
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';

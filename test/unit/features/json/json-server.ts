@@ -4,7 +4,10 @@ import { InProcess, type InProcessOptions } from '../../commands/in-process.ts';
 
 export type Word = string | number | Buffer;
 
-/** A server in this process whose words and replies are UTF-8. With a small `pieceBytes`, short documents have nodes and pieces, too. */
+/**
+ * A server in this process whose words and replies are UTF-8. With a small `pieceBytes`, short documents have nodes and
+ * pieces, too.
+ */
 export class JsonServer extends InProcess {
   constructor(pieceBytes?: number, options: InProcessOptions = {}) {
     super({ ...options, settings: { 'enable-debug-command': 'yes', ...options.settings } });

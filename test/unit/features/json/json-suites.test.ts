@@ -31,7 +31,9 @@ interface PathCase {
   readonly results?: unknown[];
 }
 
-/** Returns `agrees`, or the kind of difference that docs/guide/json.md lists. Any other outcome is the name of the case. */
+/**
+ * Returns `agrees`, or the kind of difference that docs/guide/json.md lists. Any other outcome is the name of the case.
+ */
 function outcomeOf(
   server: JsonServer,
   { name, selector, document, invalid_selector, result, results }: PathCase,

@@ -14,7 +14,10 @@ const SAMPLES = [
   '[null]',
 ];
 
-/** Returns true if the shortcut takes the text, and throws if the full check then differs. What follows the text in its buffer must not matter. */
+/**
+ * Returns true if the shortcut takes the text, and throws if the full check then differs. What follows the text in its
+ * buffer must not matter.
+ */
 function isTaken(text: Buffer | string, behind = ''): boolean {
   const buf = Buffer.concat([Buffer.from('['), Buffer.from(text), Buffer.from(behind)]);
   const end = buf.length - behind.length;

@@ -1,6 +1,6 @@
 /**
- * In-memory files that guarantee no more than POSIX. On power loss, any subset of the unsynced changes survives: single sectors
- * of writes, truncations, and renames.
+ * In-memory files that guarantee no more than POSIX. On power loss, any subset of the unsynced changes survives: single
+ * sectors of writes, truncations, and renames.
  */
 import { basename, dirname } from 'node:path';
 import { type Files, OPEN } from '../../../../src/env/files.ts';

@@ -1,4 +1,7 @@
-/** A transfer costs the leader the whole snapshot, so one that fails again and again must not be repeated at a fixed rate. */
+/**
+ * A transfer costs the leader the whole snapshot, so one that fails again and again must not be repeated at a fixed
+ * rate.
+ */
 import { expect, test } from 'vitest';
 import { Leadership } from '../../../../src/features/raft/core/leadership.ts';
 import { RaftLog } from '../../../../src/features/raft/core/raft-log.ts';

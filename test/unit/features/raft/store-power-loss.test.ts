@@ -1,6 +1,6 @@
 /**
- * Kills a store, or cuts its power, at a random system call. It must reopen with the state before the interrupted step, after it, or
- * a log between the two. `npm run test:long -- raft-store` runs it for longer.
+ * Kills a store, or cuts its power, at a random system call. It must reopen with the state before the interrupted step,
+ * after it, or a log between the two. `npm run test:long -- raft-store` runs it for longer.
  */
 import assert from 'node:assert';
 import fc from 'fast-check';

@@ -157,7 +157,10 @@ test('with an eviction policy a build waits for the evictions', () => {
   expect((server.keys('*') as string[]).length).toBeGreaterThan(100);
 });
 
-/** Lets writes help the indexes, as the upkeep of a worker does. Each step seems to take 50 ms. Returns the count of steps. */
+/**
+ * Lets writes help the indexes, as the upkeep of a worker does. Each step seems to take 50 ms. Returns the count of
+ * steps.
+ */
 function helpSlowly({ server, indexes }: ReturnType<typeof setUp>): { steps: number } {
   const { ctx } = server.parts().executor;
   const helped = { steps: 0 };

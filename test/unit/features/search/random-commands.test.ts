@@ -1,4 +1,7 @@
-/** Commands that no test has spelled out: the index follows each write of the command table, and no query or schema throws. */
+/**
+ * Commands that no test has spelled out: the index follows each write of the command table, and no query or schema
+ * throws.
+ */
 import { expect, test } from 'vitest';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { DATABASES } from '../../../e2e/fuzz/argument-values.ts';

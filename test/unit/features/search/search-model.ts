@@ -1,4 +1,7 @@
-/** Random changes and queries for an index named `i`, and their answers by a plain scan. It shares no code with the index. */
+/**
+ * Random changes and queries for an index named `i`, and their answers by a plain scan. It shares no code with the
+ * index.
+ */
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 
 type Word = string | number | Buffer;

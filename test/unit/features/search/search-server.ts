@@ -35,7 +35,9 @@ export class SearchServer extends JsonServer {
     return () => undo.undo();
   }
 
-  /** Does what the workers do between commands, and returns the bytes of all indexes. `onStep` gets the ms of each step. */
+  /**
+   * Does what the workers do between commands, and returns the bytes of all indexes. `onStep` gets the ms of each step.
+   */
   indexBytes(onStep: (ms: number) => void = () => {}): number {
     const { ctx } = this.parts().executor;
     let bytes = 0;

@@ -24,7 +24,10 @@ function liveBytes(server: InProcess): number {
   return ks.arena.liveBytes();
 }
 
-/** Runs a command of a second client, and calls `between` after each step but the last. Returns the reply and the number of steps. */
+/**
+ * Runs a command of a second client, and calls `between` after each step but the last. Returns the reply and the number
+ * of steps.
+ */
 function inSteps(
   server: InProcess,
   words: string,

@@ -1,4 +1,6 @@
-/** A second thread that attaches to an arena and changes a table alternately with the test; see arena-attach.test.ts. */
+/**
+ * A second thread that attaches to an arena and changes a table alternately with the test; see arena-attach.test.ts.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Arena, type ArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';

@@ -1,4 +1,6 @@
-/** Long blocks that are copied without the latch: pinned bytes do not change, and threads that give up lose no memory. */
+/**
+ * Long blocks that are copied without the latch: pinned bytes do not change, and threads that give up lose no memory.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';

@@ -1,6 +1,6 @@
 /**
- * A ringer or the owner in the doorbell stress test. A ringer increments its number, wakes the owner, and blocks until the owner echoes
- * this number: one lost wake-up stops it.
+ * A ringer or the owner in the doorbell stress test. A ringer increments its number, wakes the owner, and blocks until
+ * the owner echoes this number: one lost wake-up stops it.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
@@ -10,7 +10,10 @@ export interface DoorbellJob {
   ringer: number;
   ringers: number;
   bell: SharedArrayBuffer;
-  /** Holds one Int32 per ringer (LINE words apart) for its number, then the owner's replies, then the count of finished ringers. */
+  /**
+   * Holds one Int32 per ringer (LINE words apart) for its number, then the owner's replies, then the count of finished
+   * ringers.
+   */
   numbers: SharedArrayBuffer;
   style: 'blocking' | 'events' | 'busy';
   runMs: number;

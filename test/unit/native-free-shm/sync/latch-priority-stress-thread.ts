@@ -1,6 +1,6 @@
 /**
- * Requests latch priority and passes it on as fast as possible. While it has priority it changes plain numbers that no other thread may
- * change.
+ * Requests latch priority and passes it on as fast as possible. While it has priority it changes plain numbers that no
+ * other thread may change.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';

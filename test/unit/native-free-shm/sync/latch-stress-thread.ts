@@ -1,6 +1,6 @@
 /**
- * A thread of the latch stress tests. In every round it takes some latches, checks and changes plain numbers that they protect, and
- * releases them. It fails if it is not woken within lostMs.
+ * A thread of the latch stress tests. In every round it takes some latches, checks and changes plain numbers that they
+ * protect, and releases them. It fails if it is not woken within lostMs.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';

@@ -83,6 +83,7 @@ test('an operation that needs all latches succeeds while other threads keep them
 }, async () => {
   const busy: Thread = { pick: 'one', holdSpins: 100 };
   const reports = await run(4, [busy, busy, busy, { pick: 'all', failuresBeforePriority: 3, holdSpins: 1 }]);
-  // Expected failures: failuresBeforePriority, one per other thread that requests priority (none here), one per overtaking thread and latch.
+  // Expected failures: failuresBeforePriority, one per other thread that requests priority (none here), one per
+  // overtaking thread and latch.
   expect(reports[3].maxFailures).toBeLessThan(100);
 });

@@ -1,7 +1,8 @@
 /**
- * One end of the ring stress test. The producer fills a block of shared memory, then sends a message that names it. The consumer checks the
- * order and every byte of the message and the block, and sends the block back through a second ring. Both sleep in their event loops when
- * they have nothing to do, so a lost message or wake-up stops everything and the watchdog fails the thread.
+ * One end of the ring stress test. The producer fills a block of shared memory, then sends a message that names it. The
+ * consumer checks the order and every byte of the message and the block, and sends the block back through a second
+ * ring. Both sleep in their event loops when they have nothing to do, so a lost message or wake-up stops everything and
+ * the watchdog fails the thread.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';

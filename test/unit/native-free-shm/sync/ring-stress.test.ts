@@ -1,6 +1,6 @@
 /**
- * The ring between two real threads: no message is lost, torn, repeated or out of order, no wake-up is lost, and earlier writes are
- * visible.
+ * The ring between two real threads: no message is lost, torn, repeated or out of order, no wake-up is lost, and
+ * earlier writes are visible.
  */
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';

@@ -1,4 +1,6 @@
-/** Runs commands in a process whose resident size is made up: the pages of its arenas, plus a number that the test sets. */
+/**
+ * Runs commands in a process whose resident size is made up: the pages of its arenas, plus a number that the test sets.
+ */
 import { expect, test } from 'vitest';
 import { ContainerWatch } from '../../../../src/server/main/container-watch.ts';
 import { InProcess } from '../../commands/in-process.ts';

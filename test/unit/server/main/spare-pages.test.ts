@@ -1,4 +1,7 @@
-/** Logs and snapshots take pages without asking. So in a small pool each of them must stay within its share of the spare pages. */
+/**
+ * Logs and snapshots take pages without asking. So in a small pool each of them must stay within its share of the spare
+ * pages.
+ */
 import { expect, test } from 'vitest';
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
 import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/memory/page-pool.ts';

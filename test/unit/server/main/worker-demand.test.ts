@@ -30,7 +30,9 @@ test('a need above a lowered limit does not come back', () => {
   expect(demand.count).toBe(2);
 });
 
-/** Returns the numbers of workers that the router asks for, one after the other, while each serving worker is saturated. */
+/**
+ * Returns the numbers of workers that the router asks for, one after the other, while each serving worker is saturated.
+ */
 function growthWith(connections: number, inService: number, limit: number): number[] {
   const owners = { inService };
   let nowMs = 0;
@@ -72,7 +74,9 @@ test('no more workers start than there are busy connections', () => {
   expect([growthWith(1, 1, 8), growthWith(2, 1, 8)]).toEqual([[1], [1, 2]]);
 });
 
-/** Returns the most workers that serve while local clients keep one busy. `busyRounds` of every ten rounds have load. */
+/**
+ * Returns the most workers that serve while local clients keep one busy. `busyRounds` of every ten rounds have load.
+ */
 function mostServing(cores: number, busyRounds: number): number {
   let round = 0;
   const isBusy = (): boolean => round % 10 < busyRounds;

@@ -74,7 +74,10 @@ class FakeSocket {
   }
 }
 
-/** ECHO replies with its argument, BIG <n> with n bytes, and QUIT like ECHO before closing. The test replies to PARK later. */
+/**
+ * ECHO replies with its argument, BIG <n> with n bytes, and QUIT like ECHO before closing. The test replies to PARK
+ * later.
+ */
 class World {
   readonly socket = new FakeSocket();
   readonly records = new ClientRecords(createClientRecords(1, 4), 0);

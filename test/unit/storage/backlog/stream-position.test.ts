@@ -1,4 +1,7 @@
-/** The dialect of a history outlasts a restart, also from a file of Redis or Valkey, whose replicas may then continue here. */
+/**
+ * The dialect of a history outlasts a restart, also from a file of Redis or Valkey, whose replicas may then continue
+ * here.
+ */
 import { expect, test } from 'vitest';
 import { positionFields, positionOfFields } from '../../../../src/storage/backlog/stream-position.ts';
 

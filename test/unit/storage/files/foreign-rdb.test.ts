@@ -1,6 +1,6 @@
 /**
- * Tests RDB files from servers newer than Redis 7.2. Supported data loads into any number of shards, and the rest is rejected
- * with advice on what to do. `skein check` must agree with the loader.
+ * Tests RDB files from servers newer than Redis 7.2. Supported data loads into any number of shards, and the rest is
+ * rejected with advice on what to do. `skein check` must agree with the loader.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-/** Tests the files of a Redis server: which ones are used, where they end, and that importing them never changes them. */
+/**
+ * Tests the files of a Redis server: which ones are used, where they end, and that importing them never changes them.
+ */
 import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
 import {

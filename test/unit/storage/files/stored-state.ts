@@ -16,7 +16,10 @@ const DIRECTORY = 'directory';
 const FILE = 'dump.rdb';
 /** Where `save` leaves its file. */
 export const SAVED = `${DIRECTORY}/${FILE}`;
-/** The node layout of a stream is not part of its state, and the 7.0 file format does not store a consumer's active time. */
+/**
+ * The node layout of a stream is not part of its state, and the 7.0 file format does not store a consumer's active
+ * time.
+ */
 export const LEFT_OUT: ReadonlySet<Reply> = new Set(['radix-tree-keys', 'radix-tree-nodes', 'active-time']);
 /** Journals, like those of Redis, do not store a consumer's seen time either. */
 export const LEFT_OUT_OF_JOURNALS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'seen-time']);
@@ -110,7 +113,10 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
   return files;
 }
 
-/** Loads a file into an empty server as two threads would, each skipping the other's shards. Throws DamageError if it is rejected. */
+/**
+ * Loads a file into an empty server as two threads would, each skipping the other's shards. Throws DamageError if it is
+ * rejected.
+ */
 export function load(server: InProcess, files: Files, path = SAVED): void {
   const { spaces, latches, shardOfSlot } = server.access;
   for (const part of [0, 1]) {

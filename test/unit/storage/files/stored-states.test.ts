@@ -1,6 +1,6 @@
 /**
- * Every state that commands can reach is written, loaded, copied and journalled, and is the same afterwards. Random commands make the
- * states; what is saved is loaded at once, so that a save that could not be loaded fails here.
+ * Every state that commands can reach is written, loaded, copied and journalled, and is the same afterwards. Random
+ * commands make the states; what is saved is loaded at once, so that a save that could not be loaded fails here.
  *
  *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/unit/storage/files/stored-states.test.ts     longer, with other commands
  */

@@ -1,4 +1,7 @@
-/** A thread of journal-threads.test.ts. It appends units under latches, drains after each batch, and waits until they are durable. */
+/**
+ * A thread of journal-threads.test.ts. It appends units under latches, drains after each batch, and waits until they
+ * are durable.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';

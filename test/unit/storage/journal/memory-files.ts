@@ -177,7 +177,9 @@ export class MemoryFiles implements Files {
     return copy;
   }
 
-  /** Simulates a power loss. Every file keeps its synced bytes and `survive(path, unsynced)` of the bytes after them. */
+  /**
+   * Simulates a power loss. Every file keeps its synced bytes and `survive(path, unsynced)` of the bytes after them.
+   */
   afterPowerLoss(survive: (path: string, unsynced: number) => number): MemoryFiles {
     const copy = new MemoryFiles();
     copy.directories = new Set(this.directories);

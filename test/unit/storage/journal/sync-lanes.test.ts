@@ -1,4 +1,7 @@
-/** Sync lanes are requested only when several files could be synced in parallel. Syncs do not wait for the lanes to start. */
+/**
+ * Sync lanes are requested only when several files could be synced in parallel. Syncs do not wait for the lanes to
+ * start.
+ */
 import { expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
 import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';

@@ -43,7 +43,10 @@ function newServer(): InProcess {
   return new InProcess({ databases: DATABASES, hasSlotIndex: true, settings: SETTINGS });
 }
 
-/** Makes every block of a slab move. Its place is used again at once, so a handle that is not updated leads to other bytes. */
+/**
+ * Makes every block of a slab move. Its place is used again at once, so a handle that is not updated leads to other
+ * bytes.
+ */
 function moveEverything({ arena }: Keyspace): void {
   arena.isInSparseSlab = (handle) => arena.blockBytes(handle) <= MAX_SMALL_BYTES;
 }
@@ -105,7 +108,10 @@ function randomCommand(choice: SeededChoice): Words {
   ]);
 }
 
-/** Returns each key with its expiry time and all of its value. Unlike a digest, this includes the groups and producers of streams. */
+/**
+ * Returns each key with its expiry time and all of its value. Unlike a digest, this includes the groups and producers
+ * of streams.
+ */
 function contentsOf(view: BlockView, roots: Int32Array): string[] {
   const walk = new TableWalk(view.another());
   const writer = new RdbValueWriter(view.another(), new RdbWriter());

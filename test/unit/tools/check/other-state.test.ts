@@ -5,7 +5,10 @@ import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Reply } from '../../../../src/resp/reply-decoder.ts';
 import { type AskedServer, OTHER_STATE } from '../../../../src/tools/check/other-state.ts';
 
-/** The commands without a key that write or administer, and change no state of the list. A container stands for its subcommands. */
+/**
+ * The commands without a key that write or administer, and change no state of the list. A container stands for its
+ * subcommands.
+ */
 const ELSEWHERE = {
   'they change keys': 'flushdb flushall swapdb trimslots',
   'they change settings, which belong to one server': 'config',

@@ -18,7 +18,10 @@ export interface Action {
   readonly confirm: string;
   /** True if the action destroys data. */
   readonly isDangerous?: boolean;
-  /** Runs the action with the values of the fields and the chosen option. If it fails, the dialog stays open and shows the error. */
+  /**
+   * Runs the action with the values of the fields and the chosen option. If it fails, the dialog stays open and shows
+   * the error.
+   */
   readonly run: (values: string[], chosen: string) => Promise<unknown>;
 }
 

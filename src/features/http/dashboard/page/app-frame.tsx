@@ -112,7 +112,10 @@ interface BannersProps {
   readonly view: View;
 }
 
-/** Says why the server is not ready, and why stats are missing or stale. A rejected INFO affects only the views that show it. */
+/**
+ * Says why the server is not ready, and why stats are missing or stale. A rejected INFO affects only the views that
+ * show it.
+ */
 function Banners({ state: { now, failure }, reasons, view }: BannersProps) {
   const isRefusal = failure instanceof CommandError;
   const isShown = failure !== null && (!isRefusal || view === 'overview' || view === 'topology');

@@ -1,6 +1,6 @@
 /**
- * Keys and values are bytes, not text. The page keeps them as strings with one character per byte (U+0000 to U+00FF): these can be compared and
- * be keys of a Map. They become text only when they are shown.
+ * Keys and values are bytes, not text. The page keeps them as strings with one character per byte (U+0000 to U+00FF):
+ * these can be compared and be keys of a Map. They become text only when they are shown.
  */
 export type Bytes = string;
 

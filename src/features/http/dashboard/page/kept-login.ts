@@ -1,4 +1,7 @@
-/** The login is kept until the tab is closed, so that the page can be loaded again. Other tabs and later visits do not see it. */
+/**
+ * The login is kept until the tab is closed, so that the page can be loaded again. Other tabs and later visits do not
+ * see it.
+ */
 import type { Login } from './server-api.ts';
 
 const NAME = 'login';

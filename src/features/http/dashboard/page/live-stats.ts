@@ -14,7 +14,10 @@ const EVERY_MS_HIDDEN = 10_000;
 export interface LiveState {
   /** The latest snapshot, or null before the first answer. */
   readonly now: ServerSnapshot | null;
-  /** An earlier snapshot, or null at the beginning. Tables show the average since then, because numbers that jump each second cannot be read. */
+  /**
+   * An earlier snapshot, or null at the beginning. Tables show the average since then, because numbers that jump each
+   * second cannot be read.
+   */
   readonly before: ServerSnapshot | null;
   /** The reason why there are no newer statistics, or null. */
   readonly failure: Error | null;
@@ -82,7 +85,10 @@ export class LiveStats {
     }
   }
 
-  /** Returns true after NOPERM. Polling then slows down, because rights seldom change and the server counts and logs each refusal. */
+  /**
+   * Returns true after NOPERM. Polling then slows down, because rights seldom change and the server counts and logs
+   * each refusal.
+   */
   private isForbidden(): boolean {
     const { failure } = this.state.value;
     return failure instanceof CommandError && failure.isForbidden;

@@ -1,4 +1,7 @@
-/** The samples of the last minutes, hours and of a day. Longer ranges have longer steps, so each needs the same memory and time to draw. */
+/**
+ * The samples of the last minutes, hours and of a day. Longer ranges have longer steps, so each needs the same memory
+ * and time to draw.
+ */
 import { emptySample, type Sample, sampleBetween, type Totals } from '../load-sample.ts';
 
 const SAMPLES = 300;
@@ -67,7 +70,10 @@ export class SampleHistory {
     for (const range of this.ranges.values()) range.interrupt();
   }
 
-  /** Returns the samples, oldest first. A long range ends with samples of the shorter ones, since it has none of the last minutes itself. */
+  /**
+   * Returns the samples, oldest first. A long range ends with samples of the shorter ones, since it has none of the
+   * last minutes itself.
+   */
   samples(range: Range): readonly Sample[] {
     const own = this.ranges.get(range)?.samples ?? [];
     const shorter = RANGES[RANGES.indexOf(range) - 1];

@@ -46,7 +46,9 @@ export class ServerApi {
     this.authorization = `Basic ${btoa(bytesOfText(`${login.user}:${login.password}`))}`;
   }
 
-  /** Returns the replies in order. The commands run one after another, but other clients' commands can run between them. */
+  /**
+   * Returns the replies in order. The commands run one after another, but other clients' commands can run between them.
+   */
   async runAll(commands: readonly Command[], db = 0): Promise<Answer[]> {
     if (commands.length === 0) return [];
     const select: Command[] = db === 0 ? [] : [['SELECT', db]];

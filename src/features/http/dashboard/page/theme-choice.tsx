@@ -18,7 +18,10 @@ export function applyTheme(theme: Theme = keptTheme()): void {
   document.documentElement.dataset['theme'] = theme;
 }
 
-/** Calls `listener` when the theme changes, so that drawings can update their colours. Returns a function that unsubscribes. */
+/**
+ * Calls `listener` when the theme changes, so that drawings can update their colours. Returns a function that
+ * unsubscribes.
+ */
 export function onThemeChange(listener: () => void): () => void {
   const chosen = new MutationObserver(listener);
   chosen.observe(document.documentElement, { attributeFilter: ['data-theme'] });

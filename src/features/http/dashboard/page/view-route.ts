@@ -1,6 +1,6 @@
 /**
- * The route says which view is shown, and of which key. It is part of the address, so the buttons of the browser work, and a view can be a
- * bookmark.
+ * The route says which view is shown, and of which key. It is part of the address, so the buttons of the browser work,
+ * and a view can be a bookmark.
  */
 import { type Bytes, bytesOfText, textOfBytes } from './byte-string.ts';
 import { Observable } from './observable.ts';
@@ -15,7 +15,10 @@ export interface Route {
   readonly key: Bytes | null;
 }
 
-/** Returns the address of a route. Addresses are text, so a key that is not text has its bytes in base64, in another parameter. */
+/**
+ * Returns the address of a route. Addresses are text, so a key that is not text has its bytes in base64, in another
+ * parameter.
+ */
 export function addressOf({ view, db, key }: Route): string {
   const parameters = new URLSearchParams();
   if (db !== 0) parameters.set('db', String(db));

@@ -1,4 +1,7 @@
-/** Tests that each eviction policy evicts the right keys, that memory stays within maxmemory, and that evictions are journalled. */
+/**
+ * Tests that each eviction policy evicts the right keys, that memory stays within maxmemory, and that evictions are
+ * journalled.
+ */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';

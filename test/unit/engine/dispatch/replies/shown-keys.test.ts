@@ -1,6 +1,6 @@
 /**
- * Tests which journal position a reply depends on. The model knows no commands: it compares the contents of all keys after each
- * step, and records the journal head for those that changed.
+ * Tests which journal position a reply depends on. The model knows no commands: it compares the contents of all keys
+ * after each step, and records the journal head for those that changed.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';

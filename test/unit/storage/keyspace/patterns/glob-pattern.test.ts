@@ -29,7 +29,8 @@ test('a long pattern matches the same texts as globMatch', () => {
   );
 });
 
-// The test takes a fraction of a second. Only matching without shortening reaches the timeout: it reads 3 MB for each of 60,000 texts.
+// The test takes a fraction of a second. Only matching without shortening reaches the timeout: it reads 3 MB for each
+// of 60,000 texts.
 test('patterns with 3 MB of stars or bracket contents match quickly', { timeout: 60_000 }, () => {
   const glob = new GlobPattern();
   for (const pattern of [`${'*'.repeat(3e6)}x`, `*[${'ab'.repeat(1.5e6)}]x`]) {

@@ -12,7 +12,10 @@ import { must } from '../../files/stored-state.ts';
 
 const FAR = 33_000_000_000_000;
 
-/** Restores `key` as `copy` through a payload of the dialect. Returns its type number and version, and whether it lacks data. */
+/**
+ * Restores `key` as `copy` through a payload of the dialect. Returns its type number and version, and whether it lacks
+ * data.
+ */
 function copyThrough(server: InProcess, key: string, name: DialectName): [number, number, boolean] {
   const [ks] = server.access.spaces;
   const bytes = Buffer.from(key);

@@ -1,4 +1,7 @@
-/** Tests the RDB encodings of hashes: values round-trip, other servers' encodings load, and corrupt data leaks no memory. */
+/**
+ * Tests the RDB encodings of hashes: values round-trip, other servers' encodings load, and corrupt data leaks no
+ * memory.
+ */
 import { describe, expect, it } from 'vitest';
 import { SEGMENT_SHIFT } from '../../../../../native-free-shm/memory/arena-layout.ts';
 import { readRdbHash } from '../../../../../src/storage/keyspace/rdb/rdb-hash-reader.ts';

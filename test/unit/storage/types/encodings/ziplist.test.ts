@@ -1,4 +1,7 @@
-/** Tests the compact encodings from before Redis 7: valid data is read, and any wrong length, end marker or count is detected. */
+/**
+ * Tests the compact encodings from before Redis 7: valid data is read, and any wrong length, end marker or count is
+ * detected.
+ */
 import { describe, expect, test } from 'vitest';
 import { DamagedRdbError } from '../../../../../src/storage/types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../../../../src/storage/types/encodings/ziplist.ts';

@@ -251,7 +251,8 @@ describe('sorted set', () => {
     const pair = new Pair(128, 64);
     for (let i = 0; i < 30_000; i++) pair.add(`member:${i * 7919}`, (i * 2_654_435_761) % 1_000_003, 0);
     pair.sets.check(pair.root, pair.encoding);
-    // Redis: a skiplist node of 24 + 16 * 1.33, a string of 16 or more, a dictionary entry of 24 and 8 of its buckets: 95 bytes
+    // Redis: a skiplist node of 24 + 16 * 1.33, a string of 16 or more, a dictionary entry of 24 and 8 of its buckets:
+    // 95 bytes
     expect(pair.sets.memoryBytes(pair.root, pair.encoding, 0) / 30_000).toBeLessThan(0.9 * 95);
     pair.free();
   });

@@ -141,7 +141,10 @@ const words = names.chain((some) =>
     .array(word, { minLength: some.length, maxLength: some.length })
     .map((values) => some.flatMap((name, i) => [name, values[i]])),
 );
-/** Generates the distance from the last id: a few sequence numbers, milliseconds, or a large jump. 0 means the next millisecond. */
+/**
+ * Generates the distance from the last id: a few sequence numbers, milliseconds, or a large jump. 0 means the next
+ * millisecond.
+ */
 const distance = fc.oneof(
   fc.constant(0n),
   fc.constantFrom(2n ** 31n, 2n ** 95n),

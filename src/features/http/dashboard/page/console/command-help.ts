@@ -1,4 +1,6 @@
-/** Names, arguments and summaries of all commands, from COMMAND DOCS: for completion, and for the line below the input. */
+/**
+ * Names, arguments and summaries of all commands, from COMMAND DOCS: for completion, and for the line below the input.
+ */
 import { pairsOf, type Reply, type ServerApi } from '../server-api.ts';
 
 export interface CommandHelp {

@@ -1,4 +1,7 @@
-/** Finds the keys that need most memory, by asking for the size of each. The server does other work for at least half of the time. */
+/**
+ * Finds the keys that need most memory, by asking for the size of each. The server does other work for at least half of
+ * the time.
+ */
 import type { Bytes } from '../byte-string.ts';
 import { Observable } from '../observable.ts';
 import { CommandError, type ServerApi } from '../server-api.ts';

@@ -1,4 +1,7 @@
-/** The keys that use the most CPU time and traffic (HOTKEYS). Tracking costs time, so the server does it only on request. */
+/**
+ * The keys that use the most CPU time and traffic (HOTKEYS). Tracking costs time, so the server does it only on
+ * request.
+ */
 import { useState } from 'preact/hooks';
 import { KeyLink } from '../key-link.tsx';
 import { LoadBar } from '../load-bar.tsx';

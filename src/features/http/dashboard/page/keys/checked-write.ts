@@ -1,8 +1,13 @@
-/** Changes a key only if it is as expected. HTTP requests share no session, so WATCH cannot do that, and a script does. */
+/**
+ * Changes a key only if it is as expected. HTTP requests share no session, so WATCH cannot do that, and a script does.
+ */
 import type { Bytes } from '../byte-string.ts';
 import type { Command, ServerApi } from '../server-api.ts';
 
-/** ARGV has the expected reply, then each command behind the number of its words. Rights are checked first, because nothing is undone. */
+/**
+ * ARGV has the expected reply, then each command behind the number of its words. Rights are checked first, because
+ * nothing is undone.
+ */
 const SCRIPT = `local commands, at = {}, 2
 while at <= #ARGV do
   local last = at + ARGV[at]
@@ -29,7 +34,10 @@ export interface CheckedWrite {
   readonly writes: readonly Command[];
 }
 
-/** Runs the read and the writes atomically. Returns false, and writes nothing, if the read has another reply. Throws CommandError. */
+/**
+ * Runs the read and the writes atomically. Returns false, and writes nothing, if the read has another reply. Throws
+ * CommandError.
+ */
 export async function writeIf(
   api: ServerApi,
   db: number,

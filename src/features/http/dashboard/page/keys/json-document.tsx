@@ -1,4 +1,6 @@
-/** The value of a JSON key, or a part of it. The server lays out the text, because JSON.parse would round long numbers. */
+/**
+ * The value of a JSON key, or a part of it. The server lays out the text, because JSON.parse would round long numbers.
+ */
 import { useEffect, useState } from 'preact/hooks';
 import type { Action } from '../action-dialog.tsx';
 import { type Bytes, bytesOfText, textOfBytes } from '../byte-string.ts';

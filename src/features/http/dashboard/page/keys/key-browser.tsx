@@ -1,4 +1,7 @@
-/** Shows the keys of a database on the left and the selected value on the right. A narrow screen shows only one of the two. */
+/**
+ * Shows the keys of a database on the left and the selected value on the right. A narrow screen shows only one of the
+ * two.
+ */
 import { useEffect, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
 import type { Bytes } from '../byte-string.ts';

@@ -1,6 +1,6 @@
 /**
- * The keys of a database in pages, found with SCAN. A search for rare names passes many keys, but in small steps: other clients' commands run
- * between them.
+ * The keys of a database in pages, found with SCAN. A search for rare names passes many keys, but in small steps: other
+ * clients' commands run between them.
  */
 import { type Bytes, bytesOfText } from '../byte-string.ts';
 import { Observable } from '../observable.ts';

@@ -16,7 +16,9 @@ export interface ShownKey {
   readonly ask: (action: Action) => void;
 }
 
-/** Refuses to replace a value that is not the one that the user has seen, such as that of a list element that has moved. */
+/**
+ * Refuses to replace a value that is not the one that the user has seen, such as that of a list element that has moved.
+ */
 export async function saveUnlessChanged(
   { api, db, name }: ShownKey,
   read: Command,

@@ -1,6 +1,6 @@
 /**
- * Defines how the elements of each data type are read in pages, and which commands change them. To show another type, add it to VALUE_KINDS.
- * (Strings have no elements: string-value.tsx.)
+ * Defines how the elements of each data type are read in pages, and which commands change them. To show another type,
+ * add it to VALUE_KINDS. (Strings have no elements: string-value.tsx.)
  */
 import type { Bytes } from '../byte-string.ts';
 import { type Command, pairsOf, type Reply } from '../server-api.ts';
@@ -26,7 +26,10 @@ export interface ValueKind {
   readonly first: Bytes;
   readonly read: (key: Bytes, from: Bytes, max: number) => Command;
   readonly parse: (reply: Reply, from: Bytes, max: number) => ValuePage;
-  /** The column that can be changed. `read` gives the command that gets its value, to see whether somebody else has changed it. */
+  /**
+   * The column that can be changed. `read` gives the command that gets its value, to see whether somebody else has
+   * changed it.
+   */
   readonly edit?: {
     readonly column: number;
     readonly read: (key: Bytes, row: ValueRow) => Command;

@@ -29,8 +29,8 @@ const HALF_TIME = 26;
 const SYNC_KEY = 'time';
 
 /**
- * Returns the options of a chart. `rangeOf` gives the time that is shown, in Unix seconds. `onPoint` gets the index of the sample under the
- * pointer.
+ * Returns the options of a chart. `rangeOf` gives the time that is shown, in Unix seconds. `onPoint` gets the index of
+ * the sample under the pointer.
  */
 export function chartOptions(
   form: ChartForm,

@@ -1,4 +1,7 @@
-/** A card with a line chart over time. It shows the latest values, or those under the pointer. All charts show the same moment. */
+/**
+ * A card with a line chart over time. It shows the latest values, or those under the pointer. All charts show the same
+ * moment.
+ */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import type { Sample } from '../../load-sample.ts';

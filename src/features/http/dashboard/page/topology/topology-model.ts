@@ -1,4 +1,7 @@
-/** The servers around this one, as trees of who copies from whom. It reads INFO, and for a cluster CLUSTER NODES and CLUSTER SHARDS. */
+/**
+ * The servers around this one, as trees of who copies from whom. It reads INFO, and for a cluster CLUSTER NODES and
+ * CLUSTER SHARDS.
+ */
 import { pairsOf, type Reply } from '../server-api.ts';
 import { type InfoFields, textsOf } from '../server-snapshot.ts';
 import { shortBytes, shortDuration, wholeNumber } from '../units.ts';
@@ -135,7 +138,10 @@ function ownProblem({ disk, state }: Record<string, string>): string | undefined
 
 // ---- cluster
 
-/** Returns the masters with their replicas. `nodesText` and `shards` are the replies of CLUSTER NODES and CLUSTER SHARDS. */
+/**
+ * Returns the masters with their replicas. `nodesText` and `shards` are the replies of CLUSTER NODES and CLUSTER
+ * SHARDS.
+ */
 export function clusterTopology(nodesText: string, shards: Reply): Topology {
   const offsets = offsetsOf(shards);
   const lines = nodesText.trim().split('\n').map(parseNodeLine);
