@@ -4,17 +4,7 @@
  * output.
  */
 import { Arena, createArenaMemory } from './memory/arena.ts';
-import {
-  CONTROL_F64_BYTE,
-  CONTROL_FIELDS,
-  COUNTER_FIELDS,
-  FREE_BLOCK_FIELDS,
-  type LayoutField,
-  PAGE_FIELDS,
-  PAGE_WORDS,
-  SEGMENT_LEAD_BYTES,
-  SLAB_BYTES,
-} from './memory/arena-layout.ts';
+import { CONTROL_F64_BYTE, CONTROL_FIELDS, COUNTER_FIELDS, FREE_BLOCK_FIELDS, type LayoutField, PAGE_FIELDS, PAGE_WORDS, SEGMENT_LEAD_BYTES, SLAB_BYTES, SEGMENT_SHIFT, OFFSET_MASK } from './memory/arena-layout.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './memory/size-classes.ts';
 import { HEAP_ROOT_FIELDS } from './tables/expiry-heap.ts';
 import { HalfSipHash } from './tables/half-siphash.ts';
@@ -61,7 +51,7 @@ function indexBudget(): { mean: number; max: number } {
     key.writeInt32LE(count);
     const entry = arena.allocate(ENTRY_HEADER_BYTES);
     const value = hash.hash(key, 0, 4);
-    arena.i32[entry >>> 26][(entry & 0x3ffffff) << 2] = value;
+    arena.i32[entry >>> SEGMENT_SHIFT][(entry & OFFSET_MASK) << 2] = value;
     hashTable.insert(root, value, entry);
     if (count <= LEVEL_START) continue;
     const bytes = hashTable.bytes(root) / count;

@@ -14,7 +14,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import { bitcount, bitpos } from './bit-count.ts';
 import { bitfield, bitfieldRo } from './bit-field.ts';

@@ -11,7 +11,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { helpCommand } from '../server/help-command.ts';
 import {
   aclDeluser,

@@ -11,7 +11,7 @@ import {
   option,
   optional,
   text,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { CLIENT_SUBCOMMANDS } from './client-commands.ts';
 import { auth, echo, hello, ping, quit, reset, select } from './connection-state.ts';
 

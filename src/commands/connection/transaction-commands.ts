@@ -2,7 +2,7 @@
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
-import { commandFamily, keyArgument, keysFrom, several } from '../../engine/api/spec/spec-parts.ts';
+import { commandFamily, keyArgument, keysFrom, several } from '../../engine/api/spec-parts.ts';
 import { discard, exec, multi, unwatch, watch } from './multi.ts';
 
 const command = commandFamily('transactions', 'transaction');

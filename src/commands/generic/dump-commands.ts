@@ -10,7 +10,7 @@ import {
   option,
   optionalToken,
   text,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { dump, restore } from './dump.ts';
 
 const command = commandFamily('generic', 'keyspace');

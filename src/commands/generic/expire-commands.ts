@@ -10,7 +10,7 @@ import {
   oneOf,
   optional,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { expire, persist, ttl } from './expire.ts';
 
 const command = commandFamily('generic', 'keyspace');

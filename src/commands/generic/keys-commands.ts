@@ -15,7 +15,7 @@ import {
   SCAN_ARGUMENTS,
   several,
   text,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { del, exists, touch, type } from './keys.ts';

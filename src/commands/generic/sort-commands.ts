@@ -13,7 +13,7 @@ import {
   optional,
   optionalToken,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { sort } from './sort.ts';
 import { sortKeys, sortReadKeys, sortReadsUnnamedKeys, sortShards } from './sort-request.ts';
 

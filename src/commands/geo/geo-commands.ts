@@ -15,7 +15,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { geoadd, geodist, geohash, geopos } from './geo.ts';
 import { type SearchForm, search, storingKeys } from './geo-find.ts';
 

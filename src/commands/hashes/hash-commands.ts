@@ -19,7 +19,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { hincrby, hincrbyfloat } from './hash-counter.ts';
 import { expireFields, hpersist, replyExpiry } from './hash-field-expiry.ts';
 import { hgetdel, hgetex, hsetex } from './hash-field-options.ts';

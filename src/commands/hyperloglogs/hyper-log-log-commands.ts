@@ -9,7 +9,7 @@ import {
   optional,
   several,
   text,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { pfdebug, pfselftest } from './hyper-log-log-debug.ts';
 import { pfadd, pfcount, pfmerge } from './hyper-log-log-update.ts';
 

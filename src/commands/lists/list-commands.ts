@@ -17,7 +17,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { HEAD, TAIL } from './list-end.ts';
 import { lmove, move } from './list-move.ts';
 import { lmovem } from './list-move-many.ts';

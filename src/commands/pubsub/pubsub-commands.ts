@@ -2,7 +2,7 @@
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName, KeySpec } from '../../engine/api/spec/spec.ts';
-import { commandFamily, container, optional, several, text } from '../../engine/api/spec/spec-parts.ts';
+import { commandFamily, container, optional, several, text } from '../../engine/api/spec-parts.ts';
 import { TOPIC } from '../../engine/pubsub/subscription-registry.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { countPatterns, PUBSUB_HELP, publish, replyChannels, replyCounts, subscribe, unsubscribe } from './pubsub.ts';

@@ -2,7 +2,7 @@
 
 import type { CommandSpec, DataHandler, SessionHandler } from '../../engine/api/command-spec.ts';
 import type { FlagName } from '../../engine/api/spec/spec.ts';
-import { keysFrom, oneKey } from '../../engine/api/spec/spec-parts.ts';
+import { keysFrom, oneKey } from '../../engine/api/spec-parts.ts';
 import {
   debug,
   debugChangeReplId,

@@ -14,7 +14,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { helpCommand } from './help-command.ts';
 import { HOTKEYS_HELP, hotkeysGet, hotkeysReset, hotkeysStart, hotkeysStop } from './hotkeys.ts';
 import {

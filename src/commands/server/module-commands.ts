@@ -11,7 +11,7 @@ import {
   sessionCommandFamily,
   several,
   text,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { replyModules } from '../../engine/stats/modules.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';

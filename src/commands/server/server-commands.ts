@@ -17,7 +17,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { dbsizeInView } from '../generic/keys-in-view.ts';
 import { monitor } from '../pubsub/pubsub.ts';
 import { commandDocs } from './command-docs.ts';

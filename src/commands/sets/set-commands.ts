@@ -17,7 +17,7 @@ import {
   SCAN_ARGUMENTS,
   several,
   text,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import {
   sdiff,
   sdiffcard,

@@ -22,7 +22,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { ADD_FLAG } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { addPairs, zadd } from './sorted-set-add.ts';

@@ -17,7 +17,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { xadd, xtrim } from './stream-add.ts';
 import { xdelex } from './stream-delete.ts';
 import { STREAM_GROUP_COMMANDS } from './stream-group-commands.ts';

@@ -18,7 +18,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { helpCommand } from '../server/help-command.ts';
 import { xautoclaim, xclaim } from './stream-claim.ts';
 import { xackdel } from './stream-delete.ts';

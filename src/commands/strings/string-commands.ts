@@ -18,7 +18,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import { lcs } from './lcs.ts';
 import { digest } from './string-comparison.ts';

@@ -48,7 +48,8 @@ process.on('workerMessage', (port, source) => {
     const wasReading = thread.flagWord >= 0 && Atomics.exchange(flags, thread.flagWord, 0) !== 0;
     // A thread that has lowered its flag may have died before it woke the waiter.
     if (thread.flagWord >= 0) Atomics.notify(flags, thread.flagWord);
-    // The thread may have died between ringing the server's doorbell and waking the server. No later ring would do that.
+    // The thread may have died between ringing the server's doorbell and waking the server.
+    // No later ring would do that.
     Atomics.notify(control, ${CONTROL.doorbell});
     parentPort.postMessage({ kind: 'left', number, wasReading });
   });

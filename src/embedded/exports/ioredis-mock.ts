@@ -2,7 +2,8 @@
 import commandModule from 'ioredis/built/Command.js';
 import pipelineModule from 'ioredis/built/Pipeline.js';
 import scanStreamModule from 'ioredis/built/ScanStream.js';
-// @ts-expect-error: the package has no types. ioredis takes its ReplyError from there, and exports it only from its mocked main file.
+// ioredis takes its ReplyError from this package, and exports it only from its mocked main file.
+// @ts-expect-error: the package has no types.
 import errors from 'redis-errors';
 import { ClusterMock, defaultOf, RedisMock } from '../adapters/redis-mock.ts';
 

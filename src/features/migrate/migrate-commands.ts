@@ -16,7 +16,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { migrate, migratedKeys } from './migrate.ts';
 
 const command = commandFamily('generic', 'keyspace');

@@ -13,7 +13,7 @@ import {
   sessionCommandFamily,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { psync, replconf, sync } from './replica-link.ts';
 import { failover, replicaof, role } from './replication.ts';
 import { wait, waitaof } from './wait.ts';

@@ -14,7 +14,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 
 export const INDEX = text('index');
 

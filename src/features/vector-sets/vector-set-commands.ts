@@ -18,7 +18,7 @@ import {
   several,
   text,
   token,
-} from '../../engine/api/spec/spec-parts.ts';
+} from '../../engine/api/spec-parts.ts';
 import { vadd, vrem, vsetattr } from './change-elements.ts';
 import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } from './read-elements.ts';
 import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';

@@ -1,4 +1,4 @@
-/** Commands that the server gives itself. Journals, replicas, WATCH and key events see them like all others. */
+/** Commands that the server gives itself. Sinks of records, WATCH and key events see them like all others. */
 import { DONE } from '../../engine/api/session/verdict.ts';
 import type { Args } from '../../resp/args.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';

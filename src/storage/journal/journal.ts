@@ -271,7 +271,7 @@ export class Journal extends RecordLog {
     return this.f64[this.words.batches];
   }
 
-  // ---- transactions over several shards ----------------------------------------------------------------------------------
+  // ---- transactions over several shards
 
   /**
    * Writes the mark lines of this part behind its records, for publishTransaction. `parts` has ` <shard>:<end>` of

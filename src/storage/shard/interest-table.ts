@@ -135,7 +135,9 @@ export class InterestTable {
     return expiry >= 0 && expiry <= nowMs;
   }
 
-  // ---- locks of MIGRATE. They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.
+  // ---- locks of MIGRATE
+
+  // They are entries of database 0 and apply to all, so SELECT, MOVE and COPY need no special case.
 
   /** Locks a key. Returns the lock, or 0 if the arena is full. */
   lock(key: Buffer): number {

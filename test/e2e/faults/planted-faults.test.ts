@@ -82,7 +82,7 @@ const ANSWERED_TOO_EARLY: Plant[] = [
   {
     file: FORWARDS,
     text: 'return true;',
-    replacement: 'if (early) { session.parked = false; this.parts.reply.ok(); } return true;',
+    replacement: 'if (early) { session.parked = false; this.deps.reply.ok(); } return true;',
   },
   {
     file: DISPATCHER,

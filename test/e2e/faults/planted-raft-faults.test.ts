@@ -205,8 +205,8 @@ const FAULTS: readonly Fault[] = [
   {
     name: 'a restart ends the promise not to vote',
     file: CORE,
-    text: 'nowMs + options.timing.storedPromiseMs; // a lease',
-    replacement: '-Infinity; // a lease',
+    text: 'this.promisedUntilMs = nowMs + options.timing.storedPromiseMs;',
+    replacement: 'this.promisedUntilMs = -Infinity;',
     check: ['transcript', 'vote-during-a-lease'],
     finding: /grants/,
   },
@@ -293,8 +293,8 @@ const FAULTS: readonly Fault[] = [
   {
     name: 'a repairing node carries out no split',
     file: DATA,
-    text: 'so splits must go on without data.',
-    replacement: '\nif (false)',
+    text: 'if (this.applied < log.committed) this.applyBatch();\n    } else',
+    replacement: '} else',
     check: ['story', 'a split just after a bad log entry does not hold up the repair'],
     finding: /in vain for all members/,
   },

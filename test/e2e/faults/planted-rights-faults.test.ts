@@ -20,7 +20,7 @@ test.each([
   [
     'other threads do not learn of changes',
     [
-      { file: 'src/engine/acl/users.ts', text: 'this.parts.announce();', replacement: '' },
+      { file: 'src/engine/acl/users.ts', text: 'this.deps.announce();', replacement: '' },
       { file: 'src/server/worker/worker-thread.ts', text: 'this.server.users.sync();', replacement: '' },
     ],
   ],

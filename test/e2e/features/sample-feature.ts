@@ -5,7 +5,7 @@
 import { integer as integerSetting } from '../../../src/config/setting.ts';
 import type { CommandContext } from '../../../src/engine/api/command-context.ts';
 import { longArgument } from '../../../src/engine/api/integer-arguments.ts';
-import { commandFamily, integer, keyArgument, oneKey } from '../../../src/engine/api/spec/spec-parts.ts';
+import { commandFamily, integer, keyArgument, oneKey } from '../../../src/engine/api/spec-parts.ts';
 import { typedRead, typedWrite } from '../../../src/engine/api/typed-entry.ts';
 import type { Args } from '../../../src/resp/args.ts';
 import type { ReplyWriter } from '../../../src/resp/reply-writer.ts';

@@ -5,7 +5,7 @@ import type { CommandSpec } from '../../../src/engine/api/command-spec.ts';
 import { keyPositions } from '../../../src/engine/api/spec/command-keys.ts';
 import { NameTable } from '../../../src/engine/api/spec/name-table.ts';
 import { FLAG, type KeySpec } from '../../../src/engine/api/spec/spec.ts';
-import { keysFrom, oneKey } from '../../../src/engine/api/spec/spec-parts.ts';
+import { keysFrom, oneKey } from '../../../src/engine/api/spec-parts.ts';
 import { COMMAND_CAPACITY } from '../../../src/engine/stats/command-stats.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import { Args } from '../../../src/resp/args.ts';

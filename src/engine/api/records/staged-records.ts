@@ -1,4 +1,4 @@
-/** Records on their way to the replication stream. */
+/** Holds the records of one operation until it publishes them. */
 
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';

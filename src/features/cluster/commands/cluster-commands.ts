@@ -16,7 +16,7 @@ import {
   several,
   text,
   token,
-} from '../../../engine/api/spec/spec-parts.ts';
+} from '../../../engine/api/spec-parts.ts';
 import { describeGroup, forgetMember, type RaftHandler, takeOver, withRaft } from '../../raft/commands/group-admin.ts';
 import { readOnly, readWrite } from '../../raft/commands/read-choice.ts';
 import { MIGRATION_COMMANDS } from '../slot-migration/migration-commands.ts';

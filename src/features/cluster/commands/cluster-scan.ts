@@ -18,7 +18,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { BUCKETS_PER_KEY, ScanRequest } from '../../../engine/api/scan-request.ts';
 import { SHARD_CHOICE } from '../../../engine/api/spec/spec.ts';
-import { commandFamily, integer, optional, text } from '../../../engine/api/spec/spec-parts.ts';
+import { commandFamily, integer, optional, text } from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

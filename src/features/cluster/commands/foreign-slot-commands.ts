@@ -20,7 +20,7 @@ import {
   several,
   text,
   token,
-} from '../../../engine/api/spec/spec-parts.ts';
+} from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { GENERIC_EVENT, type KeyEvent } from '../../../storage/keyspace/key-events.ts';

@@ -8,7 +8,7 @@ import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { FlagName } from '../../../engine/api/spec/spec.ts';
-import { block, commandFamily, integer, optional, several, text } from '../../../engine/api/spec/spec-parts.ts';
+import { block, commandFamily, integer, optional, several, text } from '../../../engine/api/spec-parts.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';

@@ -2,7 +2,7 @@
 
 import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 import type { FlagName } from '../../../engine/api/spec/spec.ts';
-import { integer, oneOf, optional, sessionCommandFamily, text, token } from '../../../engine/api/spec/spec-parts.ts';
+import { integer, oneOf, optional, sessionCommandFamily, text, token } from '../../../engine/api/spec-parts.ts';
 import { withRaft } from './group-admin.ts';
 import { clientConsistency, clientToken } from './read-choice.ts';
 

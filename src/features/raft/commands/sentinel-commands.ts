@@ -4,7 +4,7 @@ import { helpCommand } from '../../../commands/server/help-command.ts';
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { FlagName } from '../../../engine/api/spec/spec.ts';
-import { container, sessionCommandFamily, text } from '../../../engine/api/spec/spec-parts.ts';
+import { container, sessionCommandFamily, text } from '../../../engine/api/spec-parts.ts';
 import { unknownCommandError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

@@ -81,7 +81,7 @@ export class RaftCore {
     this.vote = vote.term >= log.lastTerm ? vote : { term: log.lastTerm, votedFor: NOBODY };
     this.freshness = new Freshness(nowMs, options.random());
     this.promiseMs = options.timing.electionMs;
-    // a lease may rest on an answer from before the restart
+    // A lease may rest on an answer from before the restart.
     this.promisedUntilMs = nowMs + options.timing.storedPromiseMs;
     this.resetElectionTimer(nowMs);
     if (hasMajority(log.members, (id) => id === this.id)) this.electionAtMs = nowMs;

@@ -10,7 +10,7 @@ import {
   option,
   sessionCommandFamily,
   text,
-} from '../../../engine/api/spec/spec-parts.ts';
+} from '../../../engine/api/spec-parts.ts';
 import { feedInfo, feedRead } from './feed.ts';
 
 const command = sessionCommandFamily('server');

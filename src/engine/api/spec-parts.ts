@@ -1,7 +1,7 @@
 /** Short forms for frequent parts of a CommandSpec. */
 
-import type { CommandSpec, SessionHandler } from '../command-spec.ts';
-import type { CommandDocArgument, CommandGroup, FlagName, KeyFlag, KeySpec } from './spec.ts';
+import type { CommandSpec, SessionHandler } from './command-spec.ts';
+import type { CommandDocArgument, CommandGroup, FlagName, KeyFlag, KeySpec } from './spec/spec.ts';
 
 /** Describes one key at argument `begin`. */
 export function oneKey(begin: number, ...flags: KeyFlag[]): KeySpec {
