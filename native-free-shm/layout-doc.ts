@@ -12,7 +12,7 @@ import { BUCKET_FIELDS, HashTable, ROOT_FIELDS } from './tables/hash-table.ts';
 import { TREE_ROOT_FIELDS } from './tables/tree-nodes.ts';
 
 /** Increment when bytes in shared memory change their meaning. */
-export const LAYOUT_VERSION = 3;
+const LAYOUT_VERSION = 3;
 
 const KEY_BYTES = 16;
 const ENTRY_HEADER_BYTES = 16;

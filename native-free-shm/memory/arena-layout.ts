@@ -98,7 +98,7 @@ export const COUNTER_FIELDS: readonly LayoutField[] = [
 
 export const PAGE_WORDS = 4;
 /** Word 0 of a page: bits 0..2 are its kind; the kind determines the rest. */
-export const PAGE_META = 0;
+const PAGE_META = 0;
 export const PAGE_NEXT = 1;
 export const PAGE_PREV = 2;
 export const PAGE_FREE_HEAD = 3;

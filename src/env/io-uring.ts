@@ -47,7 +47,7 @@ const TWO_32 = 4294967296;
 /** The kernel refuses submissions only while it is out of memory. */
 const MAX_FAILED_ENTERS = 1000;
 
-export const RECEIVE_BUFFERS = 256;
+const RECEIVE_BUFFERS = 256;
 /**
  * An odd number of cache lines, so that the first lines of the buffers do not compete for the same places in the cache.
  */

@@ -69,7 +69,7 @@ function layerOf(path: string): number {
 }
 
 /** Returns the files that a source imports, also for types or on demand, as paths from the project's directory. */
-export function importsOf(source: Source): string[] {
+function importsOf(source: Source): string[] {
   const targets = [...codeOf(source.text).matchAll(IMPORT)].map((match) => match[1] ?? match[2] ?? match[3]);
   const paths = targets.filter((target) => target.startsWith('.'));
   return [...new Set(paths.map((target) => normalize(join(dirname(source.path), target))))];

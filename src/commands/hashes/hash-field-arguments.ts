@@ -12,7 +12,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 const MISPLACED = 'ERR Mandatory argument FIELDS is missing or not at the right position';
 const MISCOUNTED = 'ERR The `numfields` parameter must match the number of arguments';
 /** The latest expiry time of a field, in unix ms, as in Redis. */
-export const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
+const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 
 /**
  * Reads the word FIELDS at argument `at` and the count after it, and checks that `count` groups of `step` arguments

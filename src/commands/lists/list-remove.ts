@@ -99,7 +99,7 @@ function refuse(reply: ReplyWriter): false {
 }
 
 /** Replies to LMPOP from the first of its keys that exists. Returns false if none does, and after an error reply. */
-export function popFirst(ctx: CommandContext, args: Args, request: PopManyRequest, reply: ReplyWriter): boolean {
+function popFirst(ctx: CommandContext, args: Args, request: PopManyRequest, reply: ReplyWriter): boolean {
   for (let i = 0; i < request.keys; i++) {
     const arg = request.firstKey + i;
     if (!typedWrite(ctx, arg, TYPE_LIST, reply)) return false;

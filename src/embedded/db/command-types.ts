@@ -17,7 +17,7 @@ const RESERVED = /^(function|default|new|in|delete|class)$/;
  * Returns the type of the result for each parameter or option that changes it, and last for the rest, under the name
  * `otherwise`.
  */
-export function resultsOf({ command }: Signature): [condition: string, type: string][] {
+function resultsOf({ command }: Signature): [condition: string, type: string][] {
   const result = command.spec.result ?? CORE_RESULTS.get(command.fullName) ?? 'Reply<S>';
   return typeof result === 'string' ? [['otherwise', result]] : Object.entries(result);
 }

@@ -11,7 +11,7 @@ import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 /** The upper limit for acllog-max-len. */
-export const ACL_LOG_SLOTS = 16_384;
+const ACL_LOG_SLOTS = 16_384;
 const SLOT_BYTES = 2048;
 const SLOT_DOUBLES = SLOT_BYTES / 8;
 const SLOT_WORDS = SLOT_BYTES / 4;

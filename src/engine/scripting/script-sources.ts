@@ -13,7 +13,7 @@
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
-export const MAX_EVAL_SCRIPTS = 500;
+const MAX_EVAL_SCRIPTS = 500;
 
 const LOCK = 0;
 /** It also serves as the clock for the last use of scripts. */

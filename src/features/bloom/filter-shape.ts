@@ -7,7 +7,7 @@
  */
 
 /** The bits of all layers of a filter take at most this many bytes, so the index of a bit is below 2^32. */
-export const MAX_FILTER_BYTES = 2 ** 29;
+const MAX_FILTER_BYTES = 2 ** 29;
 /** A look-up visits every layer, so this bounds its time. */
 export const MAX_LAYERS = 256;
 export const MAX_EXPANSION = 32_768;

@@ -19,7 +19,7 @@ import { type Extent, extentFor, layerBytes, MAX_HASHES, MAX_LAYERS, type Shape 
 /** The number of the type in the entry of a key. */
 export const TYPE_BLOOM = 9;
 /** A snapshot copies a whole block at its first change, so the blocks are short. */
-export const PAGE_BYTES = 16 * 1024;
+const PAGE_BYTES = 16 * 1024;
 /** `bytes` is the length of the row of bits, and `pageBytes` the part of it that has pages. */
 export const ROOT = {
   capacity: 0,

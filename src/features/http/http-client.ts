@@ -44,7 +44,7 @@ const DASHBOARD_LIBRARY = 'skein-dashboard';
 const STOP_PARSING = 2;
 type ParsedSocket = Socket & { parser?: { onIncoming: () => number } | null };
 
-export const NO_PASSWORD = 'NOAUTH Authentication required.';
+const NO_PASSWORD = 'NOAUTH Authentication required.';
 export const TOO_MANY_CLIENTS = 'ERR max number of clients reached';
 
 /** The heap memory for waiting requests, before and after the login. */

@@ -23,7 +23,7 @@ export function groupVersion(raft: RaftWords): number {
 }
 
 /** Returns the voter or learner of region 0 with this id, or null. */
-export function memberOf(raft: RaftWords, id: NodeId): Member | null {
+function memberOf(raft: RaftWords, id: NodeId): Member | null {
   for (const member of membersOf(raft)) if (member.id === id) return member;
   return null;
 }

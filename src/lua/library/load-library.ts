@@ -17,7 +17,7 @@ const DOTS_BYTES = 8;
 const CHUNK_STEPS = 20_000;
 
 /** Returns how errors name a chunk: '=name' and '@file' as they say, others as [string "first line..."]. */
-export function chunkName(given: string): string {
+function chunkName(given: string): string {
   // The name is a C string, so it ends at a zero byte.
   const name = given.split('\0', 1)[0];
   if (name.startsWith('=')) return name.slice(1, NAME_BYTES);

@@ -38,7 +38,7 @@ const MAX_FAILED_COLLECTIONS = 3;
  */
 const MARGIN_SHARE = 1 / 8;
 /** Joined strings up to this length need no attention: their parts take nearly as much memory as the copy does. */
-export const MAX_UNCOUNTED_TEXT = 256;
+const MAX_UNCOUNTED_TEXT = 256;
 /** Lists up to this length are within the stack that a nested call is assumed to need. */
 const MAX_UNCOUNTED_VALUES = 16;
 const VALUE_BYTES = 8;
@@ -229,7 +229,7 @@ export function detachedText(text: string): string {
 }
 
 /** Notes that the script has a text of this length. With long texts, the clock is checked after fewer steps. */
-export function recordText(length: number): void {
+function recordText(length: number): void {
   if (length * run.stepsPerLook <= TEXT_BYTES_PER_LOOK) return;
   run.stepsPerLook = Math.floor(TEXT_BYTES_PER_LOOK / length);
   run.steps = Math.min(run.steps, run.stepsPerLook);

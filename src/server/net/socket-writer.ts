@@ -35,7 +35,7 @@ const cachedEnds = new Int32Array(CACHED_VIEWS);
  * Returns a view of buf[start, end), cached if possible: the replies of many clients have the same lengths and offsets
  * in every batch.
  */
-export function viewOf(buf: Buffer, start: number, end: number): Buffer {
+function viewOf(buf: Buffer, start: number, end: number): Buffer {
   if (end - start > CACHED_BYTES) return buf.subarray(start, end);
   if (buf !== cachedBuf) {
     if (buf.length > CACHED_BUFFER_BYTES) return buf.subarray(start, end);

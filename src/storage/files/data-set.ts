@@ -173,7 +173,7 @@ export function removeDataSet({ files, directory }: DataSetLocation): void {
 }
 
 /** Removes a directory that is not used. If that fails, it does no harm. */
-export function removeDirectoryQuietly(files: Files, path: string): void {
+function removeDirectoryQuietly(files: Files, path: string): void {
   try {
     files.removeDirectory(path);
   } catch {

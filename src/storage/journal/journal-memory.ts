@@ -31,7 +31,7 @@ import {
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { createChangeTables } from './change-table.ts';
 
-export const GLOBAL_BYTES = 4096;
+const GLOBAL_BYTES = 4096;
 const DATA_OFFSET = 1024;
 
 /** Int32 words of the global area. */
@@ -90,7 +90,7 @@ export const GLOBAL = {
 /** Float64 words of the global area. */
 export const GLOBAL_F64 = { commitLogEnd: 104 } as const;
 export const LANE_WORDS = 32;
-export const MAX_LANES = 16;
+const MAX_LANES = 16;
 
 /** Float64 words from GLOBAL.statistics on. Written during group commits. */
 export const SYNC_STATISTIC = {

@@ -35,7 +35,7 @@ import { RecordLog } from './record-log.ts';
 const TRANSACTION_SHARE = 0.75;
 const MAX_UNASKED_BYTES = 16 * 2 ** 20;
 /** Redis reads lines that begin with # into 1024 bytes. */
-export const MAX_LINE_BYTES = 1000;
+const MAX_LINE_BYTES = 1000;
 /** Writes wait while the ring of parts has fewer free entries. Each running operation adds at most one. */
 const PART_SLACK = 128;
 /** With everysec, writes wait while the oldest unsynced record is older than this. */

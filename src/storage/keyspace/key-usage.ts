@@ -11,7 +11,7 @@
 import type { EntryBlocks } from './entry-blocks.ts';
 
 export const USAGE = { recency: 0, modification: 1, frequency: 2 } as const;
-export const USAGE_MASK = 0xffffff;
+const USAGE_MASK = 0xffffff;
 
 const EVERY_USE = 1 << 24;
 const COUNTER_MASK = 255;

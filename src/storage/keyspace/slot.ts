@@ -27,7 +27,7 @@ for (let i = 0; i < 256; i++) {
 }
 
 /** CRC16/XMODEM of bytes[start, end). */
-export function crc16(bytes: Uint8Array, start: number, end: number): number {
+function crc16(bytes: Uint8Array, start: number, end: number): number {
   let crc = 0;
   let i = start;
   for (; i + 4 <= end; i += 4) {

@@ -8,7 +8,7 @@ export interface RecordedCommand {
 }
 
 /** Returns the complete commands in the bytes, and the start of an incomplete one as `rest`. */
-export function completeCommands(bytes: Buffer): { commands: Buffer[][]; rest: Buffer } {
+function completeCommands(bytes: Buffer): { commands: Buffer[][]; rest: Buffer } {
   const commands: Buffer[][] = [];
   let start = 0;
   for (let at = 0; ; start = at) {

@@ -236,7 +236,7 @@ const nameOf = (key: string, value: string) => `${key} ${value}`;
 const keyOf = (name: string) => name.slice(0, name.lastIndexOf(' '));
 
 /** Strongly connected components of a graph (Tarjan, without recursion). */
-export function components(edges: readonly (readonly Edge[])[], allowed?: (edge: Edge) => boolean): number[][] {
+function components(edges: readonly (readonly Edge[])[], allowed?: (edge: Edge) => boolean): number[][] {
   const found: number[][] = [];
   const index = new Int32Array(edges.length).fill(-1);
   const low = new Int32Array(edges.length);

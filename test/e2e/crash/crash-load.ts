@@ -34,7 +34,7 @@ export interface Load {
 
 const KEYS_PER_CLIENT = 7;
 
-export function keysOf(client: number): string[] {
+function keysOf(client: number): string[] {
   return Array.from({ length: KEYS_PER_CLIENT }, (_, n) => `c${client}:${n}`);
 }
 

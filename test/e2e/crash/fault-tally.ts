@@ -5,9 +5,9 @@
 import { appendFileSync } from 'node:fs';
 
 /** The list's path; set by tally-total.ts. */
-export const TALLY_FILE = 'SKEIN_FAULT_TALLY';
+const TALLY_FILE = 'SKEIN_FAULT_TALLY';
 /** The kind under which checked writes stand in the list. */
-export const CHECKED = 'acknowledged writes checked';
+const CHECKED = 'acknowledged writes checked';
 
 export function recordFaults(kind: string, count = 1): void {
   const path = process.env[TALLY_FILE];

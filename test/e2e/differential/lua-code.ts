@@ -29,7 +29,7 @@ export function sourceOf(code: Code): string {
 }
 
 /** Yields smaller programs, starting with the largest reductions. */
-export function* smaller(code: Code): Generator<Code> {
+function* smaller(code: Code): Generator<Code> {
   if (typeof code === 'string') return;
   if (code instanceof Expression) {
     yield* inner(code.code, Expression);

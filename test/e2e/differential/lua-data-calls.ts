@@ -49,7 +49,7 @@ export function chunkOf({ library, name, args }: Call): string {
 }
 
 /** Returns a Lua expression with this value. */
-export function sourceOf(value: LuaValue): string {
+function sourceOf(value: LuaValue): string {
   if (value === undefined) return 'nil';
   if (value === JSON_NULL) return 'cjson.null';
   if (typeof value === 'function') return 'tostring';

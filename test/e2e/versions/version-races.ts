@@ -58,7 +58,7 @@ export async function snapshotBank(
   return violations.find((one) => one !== null) ?? null;
 }
 
-export const SET_IF_VERSION = `if redis.call('OBJECT', 'VERSION', KEYS[1]) ~= ARGV[1] then return 0 end
+const SET_IF_VERSION = `if redis.call('OBJECT', 'VERSION', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1`;
 

@@ -15,7 +15,7 @@ import type { VirtualTime } from './virtual-time.ts';
 const TIMEOUT_MS = 40 * TIMING.electionMs;
 const LOOK_MS = 10;
 
-export const addressOf = (id: NodeId): NodeAddress => ({ host: 'n', port: id, raftPort: id });
+const addressOf = (id: NodeId): NodeAddress => ({ host: 'n', port: id, raftPort: id });
 
 export class SimulatedGroup {
   readonly time: VirtualTime;

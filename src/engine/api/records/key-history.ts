@@ -45,7 +45,7 @@ export interface OldValue {
   readonly expires: number;
 }
 export const NO_KEY: OldValue = { type: 'none', value: '', expires: -2 };
-export const NOT_KEPT: OldValue = { type: 'unknown', value: '', expires: NO_EXPIRY };
+const NOT_KEPT: OldValue = { type: 'unknown', value: '', expires: NO_EXPIRY };
 
 export interface HistoryEntry {
   readonly ks: Keyspace;

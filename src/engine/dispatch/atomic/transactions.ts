@@ -34,7 +34,7 @@ import type { Watches } from './watches.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 
-export const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
+const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
 
 /** Returns the error for the case that EXEC itself is refused. */
 export function execRefused(refusal: string): string {

@@ -56,7 +56,7 @@ interface Run {
 }
 
 /** Returns the max number of blocks that the next step in this arena may visit. */
-export function maxBlocksPerStep(arena: Arena): number {
+function maxBlocksPerStep(arena: Arena): number {
   return arena.capturing() ? MAX_CAPTURED_BLOCKS_PER_STEP : MAX_BLOCKS_PER_STEP;
 }
 

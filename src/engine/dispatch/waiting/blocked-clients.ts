@@ -37,7 +37,7 @@ import { refuseByRights } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
 import { DeadlineQueue } from './deadline-queue.ts';
 
-export const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
+const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 /** Requests that are removed per acquisition of a latch. */
 export const WAITERS_PER_PIECE = 8;
 /** How the reply begins if the client's user lost the right to run the command while it waited. */

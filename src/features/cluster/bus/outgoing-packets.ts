@@ -30,7 +30,7 @@ export function headerOf(state: BusState): Header {
  * Returns true if the link is up and this node is not stuck. A stuck node sends nothing, because its peers take any
  * packet as a sign of life.
  */
-export function canSend(state: BusState, link: Link | null): link is Link {
+function canSend(state: BusState, link: Link | null): link is Link {
   return link?.isUp === true && !state.facts.isStuck;
 }
 

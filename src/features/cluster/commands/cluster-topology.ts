@@ -23,7 +23,7 @@ export function inCluster(handler: SessionHandler): SessionHandler {
 }
 
 /** Returns the present topology as this client sees it. `hasTopology` must hold. */
-export function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
+function viewOf({ server, nodePort, laddr, isUnixSocket, isTls }: Session): TopologyView {
   const setting = 'cluster-preferred-endpoint-type';
   const { settings } = server;
   const { raft } = server.features;

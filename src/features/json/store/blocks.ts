@@ -56,7 +56,7 @@ export function nodesInText({ buf, start, end }: Text): number[] {
 }
 
 /** Returns the offset of a text block's text in its segment. */
-export function textStart(block: number): number {
+function textStart(block: number): number {
   return ((block & OFFSET_MASK) << 4) + TEXT_HEADER_BYTES;
 }
 

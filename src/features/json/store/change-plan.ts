@@ -30,7 +30,7 @@ import { Packer } from './packing.ts';
 import { TextWalk } from './text-walk.ts';
 
 /** The longest text of a document. It must fit into one string of an RDB file, and into one RESTORE. */
-export const MAX_DOCUMENT_BYTES = 500 * 1024 * 1024;
+const MAX_DOCUMENT_BYTES = 500 * 1024 * 1024;
 /** Each edit is an object in the JavaScript heap. */
 const MAX_EDITS = 2 ** 20;
 const HEAP_BYTES_PER_EDIT = 384;

@@ -16,7 +16,7 @@ export const MARK_WORDS = 3;
  * These stand in place of a shard. WIDE_WRITE marks a write for which no single position tells whether it is committed.
  */
 export const READ = -1;
-export const WIDE_WRITE = -2;
+const WIDE_WRITE = -2;
 export const PUSHES = -3;
 
 export const UNKNOWN_OUTCOME = Buffer.from(

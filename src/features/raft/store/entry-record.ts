@@ -11,7 +11,7 @@ const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26,
 export const HEADER_BYTES = 32;
 export const ALIGNMENT = 8;
 /** The kind of a header without a log entry. It says that all before it was synced. */
-export const SEAL = 0xffff;
+const SEAL = 0xffff;
 
 export interface RecordHeader {
   readonly index: number;
@@ -30,7 +30,7 @@ export function recordBytes(length: number): number {
 }
 
 /** Returns the CRC-32 of a log entry's bytes, without the salt. Long ones are read in slices (`inSlices`). */
-export function bodySumOf(bytes: Uint8Array): number {
+function bodySumOf(bytes: Uint8Array): number {
   let sum = 0;
   inSlices(bytes.length, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
   return sum;

@@ -4,7 +4,7 @@ import type { Members, UserLines } from '../core/raft-types.ts';
 /** The version of a group that has users (../group-version.ts). */
 export const VERSION_WITH_USERS = 2;
 /** The users must fit into one frame between members, together with the nodes and the records of former users. */
-export const MAX_USERS_BYTES = 192 * 1024;
+const MAX_USERS_BYTES = 192 * 1024;
 export const TOO_MANY_USERS = `The users of a Raft group can have ${MAX_USERS_BYTES / 1024} KiB of names and rules`;
 
 /** Returns true if the lines, as JSON in UTF-8, take at most MAX_USERS_BYTES. */

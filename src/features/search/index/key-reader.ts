@@ -14,7 +14,7 @@ import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
 
 /** The values that are indexed become strings, and are worked on under the latch. */
-export const MAX_INDEXED_BYTES = 4 * 2 ** 20;
+const MAX_INDEXED_BYTES = 4 * 2 ** 20;
 /** A longer value cannot be part of a reply. */
 const MAX_LOADED_BYTES = 256 * 2 ** 20;
 /** Each value of an array counts as this many bytes more. */

@@ -18,7 +18,7 @@ function indexesIn({ ctx }: SearchCall, shard: number): ShardIndexes {
 }
 
 /** Returns the part, under the shard's latch. Throws IndexReplaced unless it is the one of the call's earlier steps. */
-export function partOf(call: SearchCall, shard: number): IndexPart {
+function partOf(call: SearchCall, shard: number): IndexPart {
   const indexes = indexesIn(call, shard);
   indexes.follow();
   const part = indexes.part(call.id);

@@ -14,7 +14,7 @@ const HEIGHT_RUN = 0x80;
 const MAX_ZERO_RUN = 64;
 const MAX_HEIGHT_RUN = 4;
 /** Higher registers need the dense encoding. */
-export const MAX_SPARSE_HEIGHT = 32;
+const MAX_SPARSE_HEIGHT = 32;
 /** Length of the longest valid value. */
 export const MAX_SPARSE_BYTES = HEADER_BYTES + REGISTERS * 2;
 /** Runs that are checked for equal neighbours after a change. */

@@ -53,7 +53,7 @@ function limitElements(limit: number): number {
 }
 
 /** Returns the maximum bytes that an element needs in a compact list besides its data. */
-export function elementOverhead(bytes: number): number {
+function elementOverhead(bytes: number): number {
   return bytes < 64 ? 2 : bytes < 4096 ? 4 : 10;
 }
 

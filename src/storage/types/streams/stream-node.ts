@@ -30,7 +30,7 @@ const SLACK_BYTES = 8;
 /** A full node keeps a block that is up to a sixteenth too long. */
 const SETTLED_SHIFT = 4;
 /** The maximum bytes that an element needs besides its data. */
-export const ELEMENT_EXTRA_BYTES = 10;
+const ELEMENT_EXTRA_BYTES = 10;
 /** The maximum number of elements of an entry and a master entry together, besides names and values. */
 const FIXED_ELEMENTS = 10;
 /** Counts below this need one byte in the list, even after adding one. */

@@ -5,7 +5,7 @@ import type { Options } from '../../../support/server-process.ts';
 import { dice } from '../../checkers/concurrent-clients.ts';
 import type { Roll } from '../../checkers/list-append-clients.ts';
 
-export const SHARDS = 8;
+const SHARDS = 8;
 
 export interface Pace {
   /** The clients start this many requests at once, every `burstMs`. */

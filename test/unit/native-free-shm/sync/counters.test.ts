@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Counters } from '../../../../native-free-shm/sync/counters.ts';
-import type { CountersJob } from '../counters-stress-thread.ts';
-import { runThreads } from '../thread-fleet.ts';
+import type { CountersJob } from './counters-stress-thread.ts';
+import { runThreads } from './thread-fleet.ts';
 
 test('sums and per-thread counts follow a model through counts and resets', () => {
   const step = fc.record({ reset: fc.nat(9), thread: fc.nat(2), name: fc.nat(39), by: fc.integer() });
@@ -59,7 +59,7 @@ test('threads that count at the same time lose nothing', async () => {
   const counters = new Counters(memory, names, threads);
   const jobs = Array.from({ length: threads }, (_, me): CountersJob => ({ memory, names, threads, me, increments }));
   let done = false;
-  const run = runThreads('../counters-stress-thread.ts', jobs).finally(() => (done = true));
+  const run = runThreads('./counters-stress-thread.ts', jobs).finally(() => (done = true));
   // Read while the threads count: sums must only grow, and in whole steps.
   for (let last = 0; !done; ) {
     const sum = counters.sum('second');

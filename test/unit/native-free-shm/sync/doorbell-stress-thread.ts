@@ -25,7 +25,7 @@ export interface DoorbellReport {
   polls: number;
 }
 
-export const LINE = 16;
+const LINE = 16;
 
 const job = workerData as DoorbellJob;
 const bell = new Doorbell(new Int32Array(job.bell), 0);

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
-import { runThreads } from '../thread-fleet.ts';
+import { runThreads } from './thread-fleet.ts';
 
 const AWAKE = 0;
 const ASLEEP = 1;

@@ -46,7 +46,7 @@ export interface LatchReport {
   maxFailures: number;
 }
 
-export const DATA_WORDS = 16;
+const DATA_WORDS = 16;
 
 const job = workerData as LatchJob;
 const doorbells: Doorbell[] = [];

@@ -29,7 +29,7 @@ export interface RingReport {
   sleeps: number;
 }
 
-export const BLOCK_WORDS = 16;
+const BLOCK_WORDS = 16;
 const MESSAGE = 7;
 const BACK = 65535;
 const END = 0;

@@ -24,7 +24,7 @@ import {
 } from '../../../../src/storage/journal/journal-memory.ts';
 import type { MemoryFiles } from '../journal/memory-files.ts';
 
-export const PREFIX = 'appendonly.aof';
+const PREFIX = 'appendonly.aof';
 
 export function placeIn(files: MemoryFiles): DataSetLocation {
   return { files, parent: '/data', directory: '/data/aof', prefix: PREFIX };

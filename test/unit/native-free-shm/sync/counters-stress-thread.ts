@@ -1,6 +1,6 @@
 /** Increments its own counters as fast as possible, and reports them. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { Counters } from '../../../native-free-shm/sync/counters.ts';
+import { Counters } from '../../../../native-free-shm/sync/counters.ts';
 
 export interface CountersJob {
   memory: SharedArrayBuffer;

@@ -3,8 +3,8 @@
  * it.
  */
 import { workerData } from 'node:worker_threads';
-import { seeded } from './entry-fixture.ts';
-import { PoolUser, zeroPages } from './pool-user.ts';
+import { seeded } from '../entry-fixture.ts';
+import { PoolUser, zeroPages } from '../pool-user.ts';
 
 const random = seeded(workerData.seed);
 const user = new PoolUser(workerData.pool, random);
