@@ -16,14 +16,14 @@ const LARGE_PARTS = [
   'test/unit/commands/{bitfield,damaged-payloads,hash-field-expiry,keys-scan,large-data,list-move-many,repeated-draws}.test.ts',
   'test/unit/commands/{stream-groups,stream-references,string-pairs}.test.ts',
   'test/unit/embedded/{adapters/connection-stream,attach/local-reads,db/server-db}.test.ts',
-  'test/unit/engine/dispatch/{evictor,huge-values,memory-accounts,memory-rules}.test.ts',
+  'test/unit/engine/dispatch/**/{evictor,huge-values,memory-accounts,memory-rules}.test.ts',
   'test/unit/engine/{scripting/script-undo,scripting/stopped-scripts,stats/hot-key-table}.test.ts',
   'test/unit/features/{json/json-commands,json/json-model,search/random-commands,search/search-commands,search/search-model}.test.ts',
   'test/unit/features/search/budgets.test.ts',
   'test/unit/lua/library/table-library.test.ts',
-  'test/unit/native-free-shm/{arena-reserve,hash-table,page-pool,*-stress}.test.ts',
-  'test/unit/storage/files/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,stored-states}.test.ts',
-  'test/unit/storage/keyspace/{defrag-pass,rdb-long-names}.test.ts',
+  'test/unit/native-free-shm/*/{arena-reserve,hash-table,page-pool,*-stress}.test.ts',
+  'test/unit/storage/files/**/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,stored-states}.test.ts',
+  'test/unit/storage/keyspace/**/{defrag-pass,rdb-long-names}.test.ts',
 ];
 
 /** Tests with servers that `npm test` runs. They are short, and need nothing but Node.js. */
