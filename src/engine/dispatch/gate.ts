@@ -17,7 +17,7 @@ import { RUNS } from '../scripting/script-store.ts';
 import { refuseByRights } from './rights.ts';
 
 const NOAUTH = 'NOAUTH Authentication required.';
-const NOT_IN_MULTI = 'ERR CommandInfo not allowed inside a transaction';
+const NOT_IN_MULTI = 'ERR Command not allowed inside a transaction';
 export const LOADING = 'LOADING Redis is loading the dataset in memory';
 const MISCONF_DISK = 'MISCONF Errors writing to the AOF file: ';
 const UNSAVED_DISK = 'UNSAVED Errors writing to the AOF file: ';

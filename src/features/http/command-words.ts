@@ -78,5 +78,5 @@ export function findRefused(words: readonly CommandArgument[], table: CommandDir
     if (known.size < MAX_NAMES) known.set(name, command);
   }
   const fullName = command.subcommands === null ? command.fullName : `${command.fullName}|${words[1]}`.toLowerCase();
-  return REFUSED.has(fullName) ? `ERR CommandInfo is not available: '${fullName.replace('|', ' ')}'` : null;
+  return REFUSED.has(fullName) ? `ERR Command is not available: '${fullName.replace('|', ' ')}'` : null;
 }
