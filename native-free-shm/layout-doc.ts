@@ -4,7 +4,19 @@
  * output.
  */
 import { Arena, createArenaMemory } from './memory/arena.ts';
-import { CONTROL_F64_BYTE, CONTROL_FIELDS, COUNTER_FIELDS, FREE_BLOCK_FIELDS, type LayoutField, PAGE_FIELDS, PAGE_WORDS, SEGMENT_LEAD_BYTES, SLAB_BYTES, SEGMENT_SHIFT, OFFSET_MASK } from './memory/arena-layout.ts';
+import {
+  CONTROL_F64_BYTE,
+  CONTROL_FIELDS,
+  COUNTER_FIELDS,
+  FREE_BLOCK_FIELDS,
+  type LayoutField,
+  OFFSET_MASK,
+  PAGE_FIELDS,
+  PAGE_WORDS,
+  SEGMENT_LEAD_BYTES,
+  SEGMENT_SHIFT,
+  SLAB_BYTES,
+} from './memory/arena-layout.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, MAX_SMALL_BYTES } from './memory/size-classes.ts';
 import { HEAP_ROOT_FIELDS } from './tables/expiry-heap.ts';
 import { HalfSipHash } from './tables/half-siphash.ts';

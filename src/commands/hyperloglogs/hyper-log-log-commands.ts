@@ -1,15 +1,7 @@
 /** HyperLogLog commands. */
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
-import {
-  commandFamily,
-  keyArgument,
-  keysFrom,
-  oneKey,
-  optional,
-  several,
-  text,
-} from '../../engine/api/spec-parts.ts';
+import { commandFamily, keyArgument, keysFrom, oneKey, optional, several, text } from '../../engine/api/spec-parts.ts';
 import { pfdebug, pfselftest } from './hyper-log-log-debug.ts';
 import { pfadd, pfcount, pfmerge } from './hyper-log-log-update.ts';
 

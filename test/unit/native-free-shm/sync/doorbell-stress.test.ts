@@ -1,8 +1,8 @@
 /** Tests the doorbell with real threads: no wake-up is lost. */
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';
-import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 import type { DoorbellJob, DoorbellReport } from './doorbell-stress-thread.ts';
+import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 
 const LINE = 16;
 const RINGERS = 2;

@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../../native-free-shm/sync/latch-priority.ts';
-import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 import type { PriorityJob } from './latch-priority-stress-thread.ts';
+import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 
 for (const threads of [2, 5]) {
   test(`${threads} threads pass priority on, and none waits forever`, { timeout: stressTimeout(1) }, async () => {

@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../../native-free-shm/sync/latch-priority.ts';
-import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 import type { LatchJob, LatchReport } from './latch-stress-thread.ts';
+import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 
 const DATA_WORDS = 16;
 

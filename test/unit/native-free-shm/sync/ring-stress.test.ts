@@ -5,8 +5,8 @@
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';
 import { createRingMemory } from '../../../../native-free-shm/sync/ring.ts';
-import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 import type { RingJob, RingReport } from './ring-stress-thread.ts';
+import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 
 const BLOCK_WORDS = 16;
 
