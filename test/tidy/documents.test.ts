@@ -55,9 +55,9 @@ test('the pages of the package link only to files of the package: name any other
 });
 
 test('paths of sources exist', () => {
-  expect(wrong(/(?<![\w./-])((?:src|test|bench|workers|docs)\/[\w./-]+\.(?:ts|sh|md))\b/g, (path) => exists(path))).toEqual(
-    [],
-  );
+  expect(
+    wrong(/(?<![\w./-])((?:src|test|bench|workers|docs)\/[\w./-]+\.(?:ts|sh|md))\b/g, (path) => exists(path)),
+  ).toEqual([]);
 });
 
 test('the npm scripts in the documents exist, and there are at most 15 scripts', () => {
