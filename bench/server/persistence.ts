@@ -10,10 +10,9 @@
  *   load               time of a start that loads N keys: append-only file, RDB file
  *
  *   npx node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2]
- *   [--requests 200000]
- *     [--rounds 5] [--long-entries 3] [--quiet-seconds 5] [--probes 4] [--name NAME]
+ *     [--requests 200000] [--rounds 5] [--long-entries 3] [--quiet-seconds 5] [--probes 4]
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -45,7 +44,6 @@ interface Plan {
   readonly quietMs: number;
   readonly probes: number;
   readonly parts: readonly string[];
-  readonly name: string;
 }
 
 interface Server {
@@ -66,7 +64,6 @@ function readPlan(): Plan {
       'quiet-seconds': { ...text, default: '5' },
       probes: { ...text, default: '4' },
       parts: { ...text, default: PARTS.join(',') },
-      name: { ...text, default: 'persistence' },
     },
   });
   const parts = values.parts.split(',');
@@ -81,7 +78,6 @@ function readPlan(): Plan {
     quietMs: Number(values['quiet-seconds']) * 1000,
     probes: Number(values.probes),
     parts,
-    name: values.name,
   };
 }
 
@@ -267,16 +263,8 @@ async function main(): Promise<void> {
     load: () => stats(`Start with ${plan.keys} keys`, LOAD_COLUMNS, (server) => loads(plan, server)),
   };
   const about = `${cpus().length} CPUs shared by servers and load; Node ${process.version}; medians of ${plan.rounds} rounds, of ${plan.longRounds} where all keys are loaded anew.`;
-  let text = `# Persistence\n\n${about}\n\n`;
-  for (const part of PARTS) {
-    if (!plan.parts.includes(part)) continue;
-    const section = await runs[part]();
-    process.stdout.write(`${section}\n`);
-    text += `${section}\n`;
-  }
-  const directory = join(import.meta.dirname, '../results');
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, `${plan.name}.md`), text);
+  console.log(`${about}\n`);
+  for (const part of PARTS) if (plan.parts.includes(part)) console.log(await runs[part]());
 }
 
 await main();

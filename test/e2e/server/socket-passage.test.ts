@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { socketWay } from '../../../src/server/net/passage/socket-passage.ts';
 import { frame, RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -64,7 +65,8 @@ describeSkein('sockets reach the workers', () => {
 
     test('and INFO names the way if it is a fallback, and no other one', async () => {
       const secure = await tlsClient(tlsPort);
-      const shown = way === 'transfer' ? 'none' : way;
+      const taken = way.startsWith('the best') ? socketWay() : way;
+      const shown = taken === 'transfer' ? 'none' : taken;
       for (const client of [admin, secure])
         expect(await client.must('INFO', 'server')).toContain(`node_fallbacks:${shown}\r`);
       secure.close();
