@@ -22,9 +22,9 @@ const [subcommand, ...words] = process.argv.slice(2);
 // The arguments of these programs can have a password, which `ps` would show to every user of the machine.
 if (['cli', 'tune', 'migrate'].includes(subcommand)) process.title = `skein ${subcommand}`;
 if (Object.hasOwn(SUBCOMMANDS, subcommand)) process.exit(await SUBCOMMANDS[subcommand as Subcommand](words));
-if (!THREADS_SHARE_FILES) {
+if (!THREADS_SHARE_FILES || process.versions.bun !== undefined) {
   process.stderr.write(
-    'The server needs Node.js or Bun: the threads of Deno share no sockets. createServer() works in Deno.\n',
+    'The server needs Node.js: Bun and Deno cannot pass sockets between threads. createServer() works in both.\n',
   );
   process.exit(1);
 }

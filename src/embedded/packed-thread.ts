@@ -60,7 +60,11 @@ export function newPool<Task, Result>(name: string, options: PoolOptions): Threa
     failure ??= error;
     for (const task of waiting.splice(0)) task.reject(failure);
   };
-  thread.on('error', fail).on('exit', (code) => fail(new Error(`the thread has ended with code ${code}`)));
+  thread.on('error', (error: Error) => {
+    if (waiting.length === 0) options.onIdleError?.(error);
+    fail(error);
+  });
+  thread.on('exit', (code) => fail(new Error(`the thread has ended with code ${code}`)));
   thread.on('message', ({ outcome, value }: { outcome: 'resolve' | 'reject'; value: Result }) => {
     waiting.shift()?.[outcome](value);
     if (waiting.length === 0) thread.unref();

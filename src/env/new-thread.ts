@@ -32,6 +32,8 @@ export interface PoolOptions extends Pick<WorkerOptions, 'workerData' | 'resourc
   idleTimeout?: number;
   /** The export that runs a task, if it is not `runTask`. The library knows no other. */
   name?: string;
+  /** Gets the error of a thread that fails while it has no task. The pool is closed then. */
+  onIdleError?: (error: Error) => void;
 }
 
 /**
@@ -43,7 +45,10 @@ export function newThread(name: string, options: WorkerOptions = {}): Worker {
 }
 
 /** Starts a pool whose tasks go to the function that `workers/<name>.ts` exports. Throws if the system refuses. */
-export function newPool<Task, Result>(name: string, options: PoolOptions): ThreadPool<Task, Result> {
+export function newPool<Task, Result>(
+  name: string,
+  { onIdleError, ...options }: PoolOptions,
+): ThreadPool<Task, Result> {
   const { Piscina } = require(PISCINA) as typeof import('piscina');
   const pool = new Piscina<Task, Result>({
     name: 'runTask',
@@ -61,7 +66,10 @@ export function newPool<Task, Result>(name: string, options: PoolOptions): Threa
   let end: { reason: unknown; done: Promise<void> } | null = null;
   const close = (reason: unknown): Promise<void> => (end ??= { reason, done: pool.destroy() }).done;
   // A thread has failed without a task. Those in the queue would wait for it for ever.
-  pool.on('error', close);
+  pool.on('error', (error) => {
+    void close(error);
+    onIdleError?.(error);
+  });
   return {
     async run(task) {
       if (end !== null) throw end.reason;

@@ -71,7 +71,8 @@ export class ServerLink {
     const { channels } = this;
     const events = new EventEmitter();
     const channel = this.open({
-      onBytes: (buf, start, end) => events.emit('data', buf.subarray(start, end)),
+      // The ring reuses its memory after the call, and the reader keeps the beginning of a long reply.
+      onBytes: (buf, start, end) => events.emit('data', Buffer.from(buf.subarray(start, end))),
       onSent() {},
       onClosed: () => events.emit('close'),
     });

@@ -14,7 +14,7 @@ const HELLO = Buffer.from('*2\r\n$5\r\nHELLO\r\n$1\r\n3\r\n');
 /** What is needed of a Request to send it. */
 export type SentRequest = Pick<Request, 'db' | 'frames' | 'wantsBuffers' | 'copyBytes'>;
 
-/** The part of a Duplex that is needed. */
+/** The part of a Duplex that is needed. The bytes of a 'data' event must never change, for they may be kept. */
 export interface ByteStream {
   write(bytes: Buffer): unknown;
   destroy(): unknown;

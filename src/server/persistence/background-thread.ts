@@ -125,9 +125,12 @@ export class BackgroundThread {
 
   private async open(threads: number): Promise<Pool> {
     leaveMissingDirectory(this.host);
+    let hasStarted = false;
     const pool: Pool = newPool('background', {
       minThreads: threads,
       maxThreads: threads,
+      // The next snapshot could not be written, and that may be the one of a shutdown.
+      onIdleError: (error) => hasStarted && this.host.watch(Promise.reject(error)),
       workerData: { featureTypes: featureTypeNames() },
       // The threads run little code, and their objects die young.
       resourceLimits: { codeRangeSizeMb: 32, maxYoungGenerationSizeMb: 3 },
@@ -136,6 +139,7 @@ export class BackgroundThread {
     try {
       // Each thread takes one of these tasks, and so shows that it runs.
       await Promise.all(Array.from({ length: threads }, () => pool.run(EMPTY_TASK)));
+      hasStarted = true;
       return pool;
     } catch (error) {
       await this.close(pool);

@@ -146,6 +146,18 @@ describeSkein('helper threads', () => {
     });
   });
 
+  test('the server ends at once if its background thread fails between two tasks', async () => {
+    const fails: Plant = {
+      file: 'src/server/persistence/background-save.ts',
+      text: 'access.mustHoldNothing();',
+      replacement: 'setTimeout(() => { throw new Error("failed while idle"); }, 100);',
+    };
+    const { server, client } = await start([fails]);
+    await client.must('BGSAVE');
+    expect((await server.exit()).code).toBe(1);
+    expect(server.log()).toContain('failed while idle');
+  });
+
   test('none starts near the memory limit of a container', async () => {
     const near: Plant = {
       file: 'src/server/main/container-watch.ts',

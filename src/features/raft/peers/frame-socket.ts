@@ -131,7 +131,8 @@ export class FrameSocket {
     if (this.isTrusted) this.silentMs = 0;
     else if (this.socket.bytesRead > this.maxUntrustedBytes) return this.close('the handshake is too long');
     const { input } = this;
-    input.add(chunk, this.neededBytes);
+    // A stranger gets memory only for the bytes that it has sent.
+    input.add(chunk, this.isTrusted ? this.neededBytes : 0);
     while (this.reason === null) {
       const { buf, start } = input;
       const length = input.length < HEADER_BYTES ? 0 : buf.readUInt32LE(start);

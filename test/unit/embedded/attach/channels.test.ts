@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createRingMemory } from '../../../../native-free-shm/sync/ring.ts';
 import { type Channel, type ChannelListener, Channels } from '../../../../src/embedded/attach/channels.ts';
+import { ServerLink } from '../../../../src/embedded/attach/server-link.ts';
 
 const bell = { ring() {} };
 
@@ -63,4 +64,16 @@ test('each channel delivers its own bytes in order, whatever the sizes, the clos
       expect(served.size).toBe(open.length);
     }),
   );
+});
+
+test('the chunks of a stream stay as they were when the ring reuses their memory', () => {
+  const { client, server } = echoingPair();
+  const link: ServerLink = Object.assign(Object.create(ServerLink.prototype), { channels: client, isListening: true });
+  const stream = link.openStream();
+  const chunks: Buffer[] = [];
+  stream.on('data', (chunk) => chunks.push(chunk));
+  const sent = Array.from({ length: 2000 }, (_, i) => i).join(' ');
+  stream.write(Buffer.from(sent));
+  for (let turn = 0; turn < 1000; turn++) for (const end of [server, client]) end.poll();
+  expect(String(Buffer.concat(chunks))).toBe(sent);
 });
