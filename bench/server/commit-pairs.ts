@@ -2,7 +2,9 @@
  * Compares this tree with an earlier commit, in alternating pairs (paired-runs.ts). Servers and load share one core:
  * the server is then saturated, so its CPU time is work and not waking up.
  *
- *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 1] [--unpinned]
+ *   npm run bench -- pairs <commit> [--pairs 20] [--requests 1000000] [--workers 1] [--unpinned] [--sources]
+ *
+ * Both run as the bundle that users get. `--sources` runs src/main.ts, where imported constants are loaded from memory.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
@@ -21,6 +23,7 @@ const { values, positionals } = parseArgs({
     requests: { ...text, default: '1000000' },
     workers: { ...text, default: '1' },
     unpinned: { type: 'boolean', default: false },
+    sources: { type: 'boolean', default: false },
   },
 });
 if (positionals.length !== 1) throw new Error('name the commit to compare with');
@@ -35,9 +38,12 @@ function unpack(directory: string): void {
   symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(directory, 'node_modules'));
 }
 
-function startFrom(directory: string, servers: ServerGroup): Promise<ServerProcess> {
-  const command = { ...SKEIN_FROM_SOURCE, args: [join(directory, 'src/main.ts')] };
-  return servers.start({ command, skeinOptions: { workers: values.workers } });
+/** Builds the tree in `directory` if that is needed, and returns a function that starts its server. */
+function starter(directory: string): (servers: ServerGroup) => Promise<ServerProcess> {
+  if (!values.sources) execFileSync('npm', ['run', '--silent', 'build'], { cwd: directory, stdio: 'inherit' });
+  const main = join(directory, values.sources ? 'src/main.ts' : 'dist/src/main.js');
+  const command = { ...SKEIN_FROM_SOURCE, args: [main] };
+  return (servers) => servers.start({ command, skeinOptions: { workers: values.workers } });
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-commit-'));
@@ -46,8 +52,8 @@ try {
   const table = await compareInPairs({
     pairs: Number(values.pairs),
     requests: Number(values.requests),
-    startBase: (servers) => startFrom(directory, servers),
-    startOther: (servers) => startFrom(PROJECT_DIRECTORY, servers),
+    startBase: starter(directory),
+    startOther: starter(PROJECT_DIRECTORY),
   });
   console.log(`This tree ÷ ${commit}: median (quartiles) of ${values.pairs} pairs\n\n${table}`);
 } finally {
