@@ -103,8 +103,7 @@ export function banned(source: Source): string[] {
 export function misshapen(source: Source): string[] {
   const complaints: string[] = [];
   const name = basename(source.path);
-  // The lines that only open or close a comment do not count, so that wrapping one does not make a file too long.
-  const lines = source.text.split('\n').filter((line) => !/^\s*(\/\*\*|\*\/)$/.test(line)).length;
+  const lines = source.text.split('\n').length;
   if (lines > MAX_LINES) complaints.push(`${source.path}: ${lines} lines`);
   if (/\b(TO[D]O|FIX[M]E)\b/.test(source.text)) complaints.push(`${source.path}: unfinished work`);
   if (/^(utils?|helpers?|common|misc|index)\.|[-.]utils?\./.test(name)) complaints.push(`${source.path}: says nothing`);

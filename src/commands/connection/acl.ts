@@ -7,7 +7,8 @@ import { ALLOWED, denialText, findDryRunDenial } from '../../engine/api/session/
 import type { Session } from '../../engine/api/session/session.ts';
 import { passToKeeper } from '../../engine/api/session/user-keeper.ts';
 import { arityError } from '../../engine/api/spec/unknown-commands.ts';
-import { CLIENT_FLAG, type ClientInfo } from '../../engine/stats/client-records.ts';
+import type { ClientInfo } from '../../engine/stats/client-info.ts';
+import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { killUsers } from './client-kill.ts';

@@ -6,7 +6,7 @@
 import { ERR } from '../../engine/api/errors.ts';
 import { CAPABILITY_LETTERS, flagLetters, isOfType, KNOWN_FLAG_LETTERS } from '../../engine/api/session/client-line.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import type { ClientInfo } from '../../engine/stats/client-records.ts';
+import type { ClientInfo } from '../../engine/stats/client-info.ts';
 import { hostOf } from '../../env/addresses.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';

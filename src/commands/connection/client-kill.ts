@@ -1,7 +1,7 @@
 /** CLIENT KILL: marks connections for closing and wakes their workers, which close them. */
 
 import type { Session } from '../../engine/api/session/session.ts';
-import type { ClientInfo } from '../../engine/stats/client-records.ts';
+import type { ClientInfo } from '../../engine/stats/client-info.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ClientFilter } from './client-filter.ts';

@@ -32,6 +32,7 @@
 import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
+import type { ClientBuffers, ClientInfo, ClientOpening, ClientTexts } from './client-info.ts';
 
 export const RECORD_BYTES = 1088;
 const RECORD_WORDS = RECORD_BYTES / 4;
@@ -138,74 +139,6 @@ export interface ClientRecordsMemory {
   records: SharedArrayBuffer;
   workers: number;
   capacity: number;
-}
-
-/** The texts that a client can set. They are in latin1, and are cut to their size in the record. */
-export interface ClientTexts {
-  name?: string;
-  libName?: string;
-  libVersion?: string;
-}
-
-export interface ClientOpening {
-  id: number;
-  addr: string;
-  laddr: string;
-  fd: number;
-  nowMs: number;
-  isUnixSocket?: boolean;
-}
-
-/** A consistent copy of a record. */
-export interface ClientInfo {
-  record: number;
-  id: number;
-  addr: string;
-  laddr: string;
-  name: string;
-  libName: string;
-  libVersion: string;
-  user: string;
-  userNumber: number;
-  fd: number;
-  createdMs: number;
-  lastMs: number;
-  flags: number;
-  db: number;
-  resp: number;
-  commandId: number;
-  channels: number;
-  patterns: number;
-  shardChannels: number;
-  /** The id of the client that gets its invalidations, 0 for itself, or -1 for none. */
-  redirect: number;
-  /** The number of commands since MULTI, or -1 outside of MULTI. */
-  queued: number;
-  queuedBytes: number;
-  watched: number;
-  /** True if a watched key has changed. */
-  watchBroken: boolean;
-  queryBytes: number;
-  queryFreeBytes: number;
-  argumentBytes: number;
-  outputBytes: number;
-  totalBytes: number;
-  /** What the connection has done since it began. Commands of transactions and scripts count, too. */
-  readBytes: number;
-  sentBytes: number;
-  commands: number;
-}
-
-/** Memory of a connection, as in CLIENT LIST. */
-export interface ClientBuffers {
-  /** Input that is not processed yet. */
-  queryBytes: number;
-  /** The part of the input buffer that is allocated but unused. */
-  queryFreeBytes: number;
-  /** Arguments of a waiting command. */
-  argumentBytes: number;
-  /** Replies that the kernel has not accepted yet, including those that wait for the journal. */
-  outputBytes: number;
 }
 
 /** Returns the kill word for a client id. It is never 0, which means "no request". */

@@ -48,9 +48,7 @@ const STAYS = -2;
 
 const NO_ARGS = new Args(0);
 
-/**
- * Serves one client on a worker: runs the commands from its socket in order, and enforces its input and output limits.
- */
+/** Serves one client on a worker: runs its commands in order, and enforces its input and output limits. */
 export class Connection implements Peer, OutputOwner {
   readonly session: Session;
   private readonly socket: ClientSocket | LocalSocket;
@@ -228,10 +226,7 @@ export class Connection implements Peer, OutputOwner {
     thread.dispatcher.publish();
   }
 
-  /**
-   * The hot loop: parses and dispatches until the input is used up or the batch must end. Returns where the rest
-   * begins.
-   */
+  /** Parses and dispatches until the input is used up or the batch must end. Returns where the rest begins. */
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
@@ -314,9 +309,7 @@ export class Connection implements Peer, OutputOwner {
     return batchClock.uptimeMs;
   }
 
-  /**
-   * Ends a timed segment (see CommandTiming). `hasArgs` says whether the arguments of the last command are still valid.
-   */
+  /** Ends a timed segment (see CommandTiming). With `hasArgs` the arguments of the last command are still valid. */
   private closeSegment(hasArgs: boolean): number {
     const { thread, session } = this;
     const command = hasArgs ? session.lastCommand : -1;
@@ -554,10 +547,7 @@ export class Connection implements Peer, OutputOwner {
     this.thread.host.soon(this.resumeNextIteration);
   }
 
-  /**
-   * An immediate that is set while sockets are read runs before the other sockets are read. So this waits for a second
-   * one.
-   */
+  /** An immediate that is set during a read runs before other sockets are read, so this waits for a second one. */
   private readonly resumeNextIteration = (): void => {
     this.thread.host.soon(this.resumeNow);
   };
@@ -693,10 +683,7 @@ export class Connection implements Peer, OutputOwner {
     this.close();
   }
 
-  /**
-   * Closes an idle or slow client, and updates CLIENT LIST. Called periodically. `timeoutSeconds` is the setting
-   * `timeout`.
-   */
+  /** Periodically closes an idle or slow client, and updates CLIENT LIST. `timeoutSeconds` is the setting. */
   sweep(nowMs: number, timeoutSeconds: number): void {
     const { session, output } = this;
     output.sweep();

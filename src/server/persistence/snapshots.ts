@@ -323,8 +323,8 @@ export class Snapshots {
   }
 
   /**
-   * Returns how many threads may help to write so many files. They stand in for workers that the load does not need, so
-   * they use no more cores and no more memory than the setting `workers` allows.
+   * Returns how many threads may help to write this number of files. Each replaces a worker that is not in service,
+   * so they use no more cores and no more memory than the setting `workers` allows.
    */
   private helpersFor(files: number): number {
     const { settings, shared, access, thread, isMemoryShort } = this.deps;

@@ -40,7 +40,7 @@ async function start(plants: readonly Plant[] = [], options: Options = {}) {
     client,
     files,
     delay,
-    /** Begins a rewrite whose writers stand still after their first keys, and waits for so many of them. */
+    /** Begins a rewrite whose writers pause after their first keys, and waits until `writers` have paused. */
     async holdRewrite(writers: number): Promise<void> {
       await delay(FOR_EVER_MICROS);
       await client.must('BGREWRITEAOF');

@@ -1,5 +1,7 @@
 /** The lines of CLIENT LIST. */
-import { CLIENT_FLAG, type ClientInfo } from '../../stats/client-records.ts';
+
+import type { ClientInfo } from '../../stats/client-info.ts';
+import { CLIENT_FLAG } from '../../stats/client-records.ts';
 import type { CommandDirectory } from '../spec/command-info.ts';
 
 const FLAG_LETTERS: readonly [flag: number, letter: string][] = [

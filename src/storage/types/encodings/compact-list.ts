@@ -47,10 +47,7 @@ const MAX_INTEGER_TEXT = 20;
 const TEXT_SLOTS = 8;
 const TEXT_SLOT_BYTES = 24;
 
-/**
- * Reads and changes the compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a
- * change.
- */
+/** The compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a change. */
 export class CompactList {
   readonly arena: Arena;
   /** Bytes before the list in its block. */
@@ -263,10 +260,7 @@ export class CompactList {
     return sameBytes(this.vBuf, this.vStart, bytes, start, length);
   }
 
-  /**
-   * Returns the offset of the first element from `at` on that equals bytes[start, end), or 0. Skips `skip` elements
-   * after each (1 for pairs).
-   */
+  /** Returns the first offset from `at` on with bytes[start, end), or 0. Skips `skip` elements after each one. */
   find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
     if (at === 0) return 0;
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
@@ -285,10 +279,7 @@ export class CompactList {
     }
   }
 
-  /**
-   * Searches all pairs like `find`, but tries offset `near` first: if fields are set in their order, each is found at
-   * once.
-   */
+  /** Searches all pairs like `find`, but tries offset `near` first, since fields are often set in their order. */
   findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
     if (near !== 0) {
       this.measure(bytes, start, end);
@@ -354,10 +345,7 @@ export class CompactList {
     return this.measure(bytes, start, end);
   }
 
-  /**
-   * Inserts bytes[start, end), which must not be in this list, before offset `at`, or at the end if that is 0. Returns
-   * the list.
-   */
+  /** Inserts bytes[start, end), not of this list, before offset `at`, or at the end for 0. Returns the list. */
   insert(h: number, at: number, bytes: Buffer, start: number, end: number): number {
     if (this.insertShort(h, at, bytes, start, end)) return h;
     const size = this.measure(bytes, start, end);
@@ -367,9 +355,7 @@ export class CompactList {
     return h;
   }
 
-  /**
-   * Inserts a short string if the block has space for it: the fast path of `insert`. Returns false if it did nothing.
-   */
+  /** The fast path of `insert`, for a short string that fits into the block. Returns false if it did nothing. */
   private insertShort(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
     if (!isShortText(bytes, start, end)) return false;
     const length = end - start;
@@ -434,10 +420,7 @@ export class CompactList {
     return h;
   }
 
-  /**
-   * Removes up to `count` elements from offset `at` on. Returns the list; `at` is then the offset of the next element,
-   * unless `atEnd`.
-   */
+  /** Removes up to `count` elements from `at` on, and returns the list. The next one is at `at`, unless `atEnd`. */
   remove(h: number, at: number, count = 1): number {
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
     const base = this.base(h);

@@ -10,12 +10,8 @@ import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import type { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
-import {
-  type ClientInfo,
-  ClientRecords,
-  createClientRecords,
-  RECORD_BYTES,
-} from '../../../../src/engine/stats/client-records.ts';
+import type { ClientInfo } from '../../../../src/engine/stats/client-info.ts';
+import { ClientRecords, createClientRecords, RECORD_BYTES } from '../../../../src/engine/stats/client-records.ts';
 import { COUNTER, COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import { processHost } from '../../../../src/env/host.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';

@@ -6,7 +6,7 @@ const workerCount = fc.integer({ min: 1, max: 12 });
 const countsOf = (owners: number[], workers: number) =>
   Array.from({ length: workers }, (_, worker) => owners.filter((owner) => owner === worker).length);
 
-test('shards are spread evenly over any new number of workers, whoever has owned them', () => {
+test('shards are spread evenly over any new number of workers, from any earlier assignment', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(11), { minLength: 1, maxLength: 64, size: 'max' }), workerCount, (before, workers) => {
       const owners = spreadShards(before, workers);
