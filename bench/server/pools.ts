@@ -3,7 +3,7 @@
  * cases.
  *
  *   rewrite   BGREWRITEAOF with `workers 1`, which allows no helper, and with the default; idle, and beside a client
- *   check     `skein check` of that data set with a journal of all keys, and of two RDB files
+ *   check     `skein check` of two RDB files of that data set
  *   migrate   `skein migrate --method scan` of large hashes, whose bytes differ between the servers
  *
  * The tools start no threads under `ulimit -v`, so a limit that they never reach gives the figures for one thread.
@@ -87,10 +87,9 @@ async function checks(): Promise<void> {
   await (await server.connect()).must('SAVE');
   server.signal('SIGTERM');
   await server.exit();
-  const [dataSet, ...copies] = ['appendonlydir', 'dump.rdb', 'copy.rdb'].map((name) => join(server.directory, name));
+  const copies = ['dump.rdb', 'copy.rdb'].map((name) => join(server.directory, name));
   copyFileSync(copies[0], copies[1]);
   await compare(async (hasPool) => ({
-    'check of a data set, s': await toolSeconds(hasPool, 'check', dataSet),
     'check of two RDB files, s': await toolSeconds(hasPool, 'check', ...copies),
   }));
 }

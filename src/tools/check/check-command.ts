@@ -25,6 +25,8 @@ import { isReplayError, type Replayed, ReplayRefusedError } from './trial-replay
 
 /** Fewer bytes are verified in the time that threads need to start. */
 const MIN_BYTES_FOR_THREADS = 32 * 2 ** 20;
+/** In a journal of Skein only checksums are verified. That is so fast that threads still lost with 400 MB. */
+const JOURNAL_BYTE_COST = 1 / 32;
 
 const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
 
@@ -133,7 +135,8 @@ function verify(path: string, pool: Pool, hasCompany: boolean): Promise<Finding[
     for (const file of filesOf(resolve(path)))
       for (const part of (isNodeDirectory(file) ? checkNodeDirectory : planCheck)(systemFiles, file)) {
         parts.push(part);
-        for (const one of isTask(part) ? part.paths : []) bytes += statSync(one).size;
+        if (!isTask(part)) continue;
+        for (const one of part.paths) bytes += statSync(one).size * (part.chain === null ? 1 : JOURNAL_BYTE_COST);
       }
   } catch (error) {
     if (!isSystemError(error)) throw error;

@@ -26,6 +26,12 @@ const MARKED: Plant = {
   text: 'return this.pool.run(task);',
   replacement: "return this.pool.run(task).finally(() => process.stderr.write('~'));",
 };
+/** Lets the small journals of a test be worth threads. */
+const COSTLY_JOURNALS: Plant = {
+  file: 'src/tools/check/check-command.ts',
+  text: 'JOURNAL_BYTE_COST = 1 / 32;',
+  replacement: 'JOURNAL_BYTE_COST = 1;',
+};
 const marks = (text: string): number => text.split('~').length - 1;
 
 describe('skein check', () => {
@@ -52,22 +58,24 @@ describe('skein check', () => {
     const alone = await skeinCheck(paths, '', planted([withThreads(1), MARKED]));
     expect(alone.status).toBe(1);
     expect(alone.text).toMatch(/NOT VALID.*torn write.*missing: ENOENT.*keys: 36.*copy.rdb.*NOT VALID/s);
-    const shared = await skeinCheck(paths, '', planted([withThreads(3), MARKED]));
+    const shared = await skeinCheck(paths, '', planted([withThreads(3), MARKED, COSTLY_JOURNALS]));
     expect(marks(shared.text)).toBe(5);
+    const onlyRdbFiles = await skeinCheck(paths, '', planted([withThreads(3), MARKED]));
+    expect(marks(onlyRdbFiles.text)).toBe(2);
     expect({ ...shared, text: shared.text.replaceAll('~', '') }).toEqual(alone);
     // The bundle has to find the code of its threads, too.
     if (availableParallelism() > 1) expect(await skeinCheck(paths)).toEqual(alone);
   });
 
   test('fails if a thread cannot start', async () => {
-    const [dataSet] = await damagedFiles();
+    const paths = await damagedFiles();
     const refused: Plant = {
       file: 'src/tools/check/file-tasks.ts',
       text: 'const THREAD = 1;',
       replacement:
         "const THREAD = 1; if (!process.getBuiltinModule('worker_threads').isMainThread) throw new Error('planted');",
     };
-    const { status, text } = await skeinCheck([dataSet], '', planted([withThreads(2), refused]));
+    const { status, text } = await skeinCheck(paths, '', planted([withThreads(2), refused]));
     expect(status).toBe(1);
     expect(text).toContain('Error: planted');
   });
