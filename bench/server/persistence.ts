@@ -1,6 +1,6 @@
 /**
- * Measures the cost of durability, and compares Skein with stock redis-server. The servers take turns in each round.
- * The report has medians and ratios of medians. For the fsync policies both servers run at the same time and are warmed
+ * Measures the cost of durability, and compares Skein with the peers. The servers take turns in each round.
+ * The report has medians and ratios of medians. For the fsync policies all servers run at the same time and are warmed
  * up before; the other parts start with an empty server.
  *
  *   always, everysec   SET with 1, 50 and 500 clients
@@ -17,12 +17,13 @@ import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Command } from '../../test/support/resp-client.ts';
-import { type ServerCommand, SKEIN, STOCK } from '../../test/support/server-command.ts';
+import { type ServerCommand, SKEIN } from '../../test/support/server-command.ts';
 import { type Options, ServerProcess } from '../../test/support/server-process.ts';
 import { type Load, measure } from '../support/compare-measure.ts';
 import { type Cell, throughputTable } from '../support/compare-report.ts';
 import { infoNumber, startContenders, stopContenders } from '../support/compare-servers.ts';
 import { loadKeys } from '../support/load-keys.ts';
+import { peers } from '../support/peers.ts';
 import { Probe, percentile } from '../support/reply-times.ts';
 import { alternate, type Columns, figureTable, type Stats } from '../support/taking-turns.ts';
 
@@ -82,7 +83,7 @@ function readPlan(): Plan {
 }
 
 const servers = ({ workers }: Plan): Server[] => [
-  { name: 'redis', command: STOCK },
+  ...peers().map(([name, command]) => ({ name, command })),
   { name: `skein-${workers}w`, command: SKEIN, skeinOptions: { workers } },
 ];
 

@@ -24,7 +24,7 @@ function thousands(n: number): string {
   return n >= 1e6 ? `${(n / 1e6).toFixed(2)} M` : `${(n / 1e3).toFixed(1)} k`;
 }
 
-/** Medians of each load on each server, and their ratios to stock Redis. */
+/** Medians of each load on each server, and their ratios to Redis, the first server. */
 export function throughputTable(cells: readonly Cell[]): string {
   const head = [
     'load',
@@ -40,7 +40,7 @@ export function throughputTable(cells: readonly Cell[]): string {
   const rows = cells.map((cell) => {
     const { load, samples } = cell;
     const own = medians(samples);
-    const stock = cells.find((other) => other.server === 'redis' && sameLoad(other, cell));
+    const stock = cells.find((other) => sameLoad(other, cell));
     const redis = stock ? medians(stock.samples) : own;
     const rates = samples.map((sample) => sample.perSecond);
     return [

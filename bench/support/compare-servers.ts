@@ -1,7 +1,8 @@
-/** The servers of a comparison: stock Redis and Skein with several numbers of workers, all up at the same time. */
+/** The servers of a comparison: the peers and Skein with several numbers of workers, all up at the same time. */
 import { readFileSync } from 'node:fs';
-import { type ServerCommand, STOCK } from '../../test/support/server-command.ts';
+import type { ServerCommand } from '../../test/support/server-command.ts';
 import { type Options, ServerProcess } from '../../test/support/server-process.ts';
+import { peers } from './peers.ts';
 
 export interface Contender {
   readonly name: string;
@@ -16,14 +17,16 @@ function persistenceOptions(persistence: Persistence): Options {
     : { save: '', appendonly: 'yes', appendfsync: persistence, 'auto-aof-rewrite-percentage': 0 };
 }
 
-/** Starts redis-server and one Skein for each number of workers. */
+/** Starts the peers and one Skein for each number of workers. */
 export async function startContenders(
   skein: ServerCommand,
   workers: readonly number[],
   persistence: Persistence,
 ): Promise<Contender[]> {
   const options = persistenceOptions(persistence);
-  const contenders = [{ name: 'redis', process: await ServerProcess.start({ command: STOCK, options }) }];
+  const contenders: Contender[] = [];
+  for (const [name, command] of peers())
+    contenders.push({ name, process: await ServerProcess.start({ command, options }) });
   for (const count of workers) {
     // Workers that ended while other servers have their turn would lose their compiled code.
     const own = { 'min-workers': count, workers: count };

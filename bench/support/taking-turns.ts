@@ -1,4 +1,4 @@
-/** Measures servers in turns, and shows the medians of their figures beside those of stock Redis. */
+/** Measures servers in turns, and shows the medians of their figures beside those of Redis 8.8. */
 import { inTurns, mediansOf } from '../../src/tools/tune/rounds.ts';
 
 type Row = readonly (string | number)[];
@@ -24,7 +24,7 @@ export async function alternate<S extends { readonly name: string }>(
   return all.map(({ name }, at) => [name, mediansOf(found[at])]);
 }
 
-/** Table rows: each figure with its ratio to stock Redis. */
+/** Table rows: each figure with its ratio to Redis 8.8. */
 function figureRows(results: readonly [string, Stats][], columns: Columns): Row[] {
   const stock = results[0][1];
   return results.map(([name, stats]) => [
@@ -40,7 +40,7 @@ function figureHead(columns: Columns): Row {
   return ['server', ...columns.flatMap(([column]) => [column, '× redis'])];
 }
 
-/** A section of a report. The first of `results` is stock Redis. */
+/** A section of a report. The first of `results` is Redis 8.8. */
 export function figureTable(title: string, columns: Columns, results: readonly [string, Stats][]): string {
   const head = figureHead(columns);
   const rows = figureRows(results, columns);
