@@ -100,7 +100,7 @@ function groupsOf(entry: string) {
   // The tasks come first, so that they keep what they share with the list, which is rarely loaded.
   if (entry === 'workers/background')
     return [
-      { name: 'tasks', test: /\/(background-save|snapshot-warm-up|type-list)\.ts$/, priority: 1 },
+      { name: 'tasks', test: /\/(background-save|type-list)\.ts$/, priority: 1 },
       { name: 'features', test: /\/features\/list\.ts$/ },
     ];
   const test = ALWAYS_LOADED[entry];

@@ -2,7 +2,6 @@
 import { workerData } from 'node:worker_threads';
 import { FEATURE_TYPES } from '../src/features/type-list.ts';
 import { runSave, runSync } from '../src/server/persistence/background-save.ts';
-import { warmUpSnapshots } from '../src/server/persistence/snapshot-warm-up.ts';
 import type { TaskRequest } from '../src/server/threads/background-tasks.ts';
 import { addDataTypes } from '../src/storage/keyspace/data-type-table.ts';
 
@@ -16,6 +15,5 @@ if (areTypesListed) addDataTypes(FEATURE_TYPES);
 /** Runs one task and resolves with its result. It first loads the features if their data types are not listed yet. */
 export async function runTask({ name, task }: TaskRequest): Promise<unknown> {
   if (!areTypesListed) await import('../src/features/list.ts');
-  if (name === 'runSave') return runSave(task);
-  return name === 'runSync' ? runSync(task) : warmUpSnapshots(task);
+  return name === 'runSave' ? runSave(task) : runSync(task);
 }

@@ -21,7 +21,6 @@ import {
   type SyncResult,
   type SyncTask,
   type TaskRequest,
-  type WarmUpTask,
 } from '../threads/background-tasks.ts';
 
 type Pool = ThreadPool<TaskRequest, unknown>;
@@ -35,10 +34,6 @@ export class BackgroundThread {
   private started: Promise<Pool> | null = null;
   private readonly pools = new Set<Pool>();
   private isSaving = false;
-  /** True once the thread has had a task. */
-  private isWarm = false;
-  /** Set to 1 when there is a real task, which ends the warm-up. */
-  private readonly warmUpEnded = new Int32Array(new SharedArrayBuffer(4));
 
   constructor(host: Host, log: Log) {
     this.host = host;
@@ -81,7 +76,7 @@ export class BackgroundThread {
       }
     };
     const help = (pool: Pool) => Promise.all(Array.from({ length: helpers }, (_, n) => write(pool, 1 + n)));
-    const own = await this.forWork();
+    const own = await this.start();
     this.isSaving = true;
     await Promise.all([write(own, 0), helpers > 0 && this.withHelpers(helpers, help)]).catch((error) => {
       this.host.watch(Promise.reject(error));
@@ -96,22 +91,7 @@ export class BackgroundThread {
   async sync(task: SyncTask, mayGetHelper: boolean): Promise<SyncResult> {
     const run = (pool: Pool) => pool.run({ name: 'runSync', task }) as Promise<SyncResult>;
     const helped = this.isSaving && mayGetHelper ? await this.withHelpers(1, run) : null;
-    return helped ?? run(await this.forWork());
-  }
-
-  /** Compiles the code of snapshots before one is needed (snapshot-warm-up.ts). Does nothing after the first task. */
-  async warmUp(): Promise<void> {
-    if (this.isWarm) return;
-    this.isWarm = true;
-    const task: WarmUpTask = { ended: this.warmUpEnded.buffer as SharedArrayBuffer };
-    await (await this.start()).run({ name: 'warmUpSnapshots', task });
-  }
-
-  /** Works like `start`, and ends the warm-up. */
-  private forWork(): Promise<Pool> {
-    this.isWarm = true;
-    Atomics.store(this.warmUpEnded, 0, 1);
-    return this.start();
+    return helped ?? run(await this.start());
   }
 
   /** Runs `work` with a new pool, and ends that. Returns null, and warns, if its threads cannot start. */

@@ -159,9 +159,6 @@ export class Saving {
       host.watch(this.rewrite(null));
     } else {
       this.checkSavePoints();
-      // The thread takes memory, which a cache that never saves should not pay for. Its first replica meets a cold
-      // thread.
-      if (this.isJournalOn() || this.deps.settings.text('save') !== '') snapshots.warmUp();
     }
   }
 

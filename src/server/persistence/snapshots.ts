@@ -346,13 +346,6 @@ export class Snapshots {
     await this.background.start().catch(() => {});
   }
 
-  /** Warms the background thread up once there is much data. Called periodically. */
-  warmUp(): void {
-    const { access, log } = this.deps;
-    if (access.liveBytes() < LARGE_BYTES) return;
-    this.background.warmUp().catch((error: Error) => log.line('warning', error.message));
-  }
-
   /**
    * Tells a save in the background to stop. Returns false if there is none. Other snapshots go on, because something
    * waits for them.

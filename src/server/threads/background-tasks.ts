@@ -58,11 +58,6 @@ export interface SaveTask {
   aux: readonly (readonly [string, string])[];
 }
 
-/** Practice snapshots that warm up the code, until the one word of `ended` is not 0. */
-export interface WarmUpTask {
-  ended: SharedArrayBuffer;
-}
-
 /** Syncs open files, then directories. */
 export interface SyncTask {
   fds: readonly number[];
@@ -95,7 +90,4 @@ export function emptySaveResult(): SaveResult {
 }
 
 /** A task for the background thread or a helper. */
-export type TaskRequest =
-  | { name: 'runSave'; task: SaveTask }
-  | { name: 'runSync'; task: SyncTask }
-  | { name: 'warmUpSnapshots'; task: WarmUpTask };
+export type TaskRequest = { name: 'runSave'; task: SaveTask } | { name: 'runSync'; task: SyncTask };
