@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { socketWay } from '../../../src/server/net/passage/socket-passage.ts';
+import { NOTICES } from '../../../src/server/net/passage/socket-passage.ts';
 import { frame, RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -65,8 +65,9 @@ describeSkein('sockets reach the workers', () => {
 
     test('and INFO names the way if it is a fallback, and no other one', async () => {
       const secure = await tlsClient(tlsPort);
-      const taken = way.startsWith('the best') ? socketWay() : way;
-      const shown = taken === 'transfer' ? 'none' : taken;
+      // The server may run on another Node.js than this test. Its log says which way it has found.
+      const logged = (['descriptor', 'relay'] as const).find((one) => server.log().includes(NOTICES[one]));
+      const shown = way.startsWith('the best') ? (logged ?? 'none') : way;
       for (const client of [admin, secure])
         expect(await client.must('INFO', 'server')).toContain(`node_fallbacks:${shown}\r`);
       secure.close();

@@ -31,7 +31,7 @@ const modules = join(home, 'node_modules');
 
 /** What the examples import or run with, by the directory whose package.json has it. */
 const PACKAGES = {
-  '.': ['@types', 'bullmq', 'ioredis', 'keyv', 'piscina', 'redis', 'redis-errors', 'typescript', 'vitest'],
+  '.': ['@types', 'bullmq', 'ioredis', 'keyv', 'redis', 'redis-errors', 'typescript', 'vitest'],
   [FRAMEWORKS]: ['@langchain', 'cache-manager'],
   [TOOLCHAINS]: ['jest'],
 };
