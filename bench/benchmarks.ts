@@ -10,6 +10,7 @@ const INSTALL = 'node test/support/own-packages.ts bench';
 /** These write a page of bench/results, or the tables of a guide. */
 const WRITING: NamedRuns = {
   speed: ['CPU per command, throughput and BullMQ', `${INSTALL} && node bench/server/speed/speed.ts`],
+  cores: ['what all cores gain over one worker and over the peers', 'node bench/server/cores/cores.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
   footprint: ['the start and the idle CPU, of the program and of createServer()', 'node bench/server/footprint.ts'],
   library: [
@@ -28,9 +29,8 @@ const ALL = Object.values(WRITING).map(([, command]) => command);
 
 const BENCHMARKS: NamedRuns = {
   ...WRITING,
-  all: ['all of the above, in about an hour: every page and table is written anew', ALL.join(' && ')],
+  all: ['all of the above, in about an hour and a half: every page and table is written anew', ALL.join(' && ')],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
-  scale: ['throughput with 1 to all cores, without sockets', 'node bench/server/scale/scale.ts'],
   persistence: ['the price of durability and snapshots, and the time to load', 'node bench/server/persistence.ts'],
   pools: ['what threads gain for a rewrite, skein check and skein migrate', 'node bench/server/pools.ts'],
   'hit-ratio': ['how good eviction is', 'node bench/server/hit-ratio.ts'],

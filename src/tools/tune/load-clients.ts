@@ -7,8 +7,9 @@ import net from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { MessagePort } from 'node:worker_threads';
 import { socketFd } from '../../server/net/node-internals/handles.ts';
+import { type PreparedLoad, PreparedRequests, type RequestSource } from './prepared-load.ts';
 import { ReplyCounter } from './reply-counter.ts';
-import { keyGroups, RequestMix } from './request-templates.ts';
+import { RequestMix } from './request-templates.ts';
 import { addTime, newBuckets } from './time-buckets.ts';
 import type { Workload } from './workload.ts';
 
@@ -18,8 +19,10 @@ export interface LoadTarget {
   readonly password?: string;
 }
 
+export type Load = Workload | PreparedLoad;
+
 export type LoadRequest =
-  | { readonly kind: 'open'; readonly target: LoadTarget; readonly workload: Workload; readonly clients: number[] }
+  | { readonly kind: 'open'; readonly targets: readonly LoadTarget[]; readonly load: Load; readonly clients: number[] }
   | { readonly kind: 'run'; readonly ms: number }
   | { readonly kind: 'close' };
 
@@ -43,8 +46,8 @@ interface LoadClient {
 }
 
 class LoadClients {
-  private readonly workload: Workload;
-  private readonly mix: RequestMix;
+  private readonly pipeline: number;
+  private readonly requests: RequestSource;
   private readonly input = Buffer.allocUnsafe(256 << 10);
   private readonly clients: LoadClient[] = [];
   private readonly times = newBuckets();
@@ -55,15 +58,15 @@ class LoadClients {
   private failure = '';
   private wake = (): void => {};
 
-  constructor(workload: Workload) {
-    this.workload = workload;
-    this.mix = new RequestMix(workload);
+  constructor(load: Load) {
+    this.pipeline = load.pipeline;
+    this.requests = 'groups' in load ? new PreparedRequests(load) : new RequestMix(load);
   }
 
   async connect({ port, password }: LoadTarget, number: number): Promise<void> {
     const onread = { buffer: this.input, callback: (length: number) => this.read(client, length) };
     const socket = net.connect({ host: '127.0.0.1', port, noDelay: true, onread });
-    const group = number % keyGroups(this.workload).groups;
+    const group = number % this.requests.groups;
     const client: LoadClient = { socket, replies: new ReplyCounter(), group, fd: -1, owed: 1, sentAt: 0 };
     this.clients.push(client);
     socket.on('error', (error) => this.fail(error.message));
@@ -116,9 +119,9 @@ class LoadClients {
 
   /** Sends a pipeline. It writes to the descriptor if it can: a write to the stream makes several objects. */
   private send(client: LoadClient, now: number): void {
-    const { out } = this.mix;
-    const length = this.mix.draw(client.group);
-    client.owed = this.workload.pipeline;
+    const out = this.requests.draw(client.group);
+    const { length } = out;
+    client.owed = this.pipeline;
     client.sentAt = now;
     let written = 0;
     try {
@@ -137,8 +140,8 @@ export function serveLoadOrders(port: MessagePort): void {
     if (order.kind === 'run') return { result: await clients!.run(order.ms) };
     clients?.close();
     if (order.kind === 'close') return {};
-    clients = new LoadClients(order.workload);
-    for (const number of order.clients) await clients.connect(order.target, number);
+    clients = new LoadClients(order.load);
+    for (const number of order.clients) await clients.connect(order.targets[number % order.targets.length], number);
     return {};
   };
   port.on('message', async (order: LoadRequest) => {

@@ -3,11 +3,10 @@ import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
-import type { ServerLink } from '../cli/server-link.ts';
-import type { LoadAnswer, LoadRequest, LoadTarget, ThreadResult } from './load-clients.ts';
+import type { Load, LoadAnswer, LoadRequest, LoadTarget, ThreadResult } from './load-clients.ts';
 import { askInfo, inTime, withLink } from './server-questions.ts';
 import { timeAt } from './time-buckets.ts';
-import { sumOf, type Workload } from './workload.ts';
+import { sumOf } from './workload.ts';
 
 export type Run = {
   readonly commands: number;
@@ -28,9 +27,10 @@ export const USUAL_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
  */
 export const SETTLING_MS = 600;
 
-async function cpuSeconds(link: ServerLink): Promise<number> {
-  const info = await askInfo(link, 'cpu');
-  return Number(info.get('used_cpu_sys')) + Number(info.get('used_cpu_user'));
+/** Returns the CPU time of all these servers so far. */
+async function cpuSeconds(targets: readonly LoadTarget[]): Promise<number> {
+  const infos = await Promise.all(targets.map((target) => withLink(target, (link) => askInfo(link, 'cpu'))));
+  return sumOf(infos.map((info) => Number(info.get('used_cpu_sys')) + Number(info.get('used_cpu_user'))));
 }
 
 /**
@@ -69,28 +69,28 @@ export class LoadGenerator {
     this.threads = Array.from({ length: threads }, () => newThread('load'));
   }
 
-  /** Measures for about `ms`, on new connections. Throws if any reply is an error. */
+  /** Measures for about `ms`, on new connections. Several servers share the clients. Throws if a reply is an error. */
   measure(
-    target: LoadTarget,
-    workload: Workload,
+    target: LoadTarget | readonly LoadTarget[],
+    load: Load,
     ms: number,
     settlingMs = Math.min(SETTLING_MS, ms / 2),
   ): Promise<Run> {
-    const threads = this.threads.slice(0, workload.clients);
-    const clientsOf = (thread: number) =>
-      [...Array(workload.clients).keys()].filter((n) => n % threads.length === thread);
-    const run = async (link: ServerLink) => {
+    const targets = [target].flat();
+    const threads = this.threads.slice(0, load.clients);
+    const clientsOf = (thread: number) => [...Array(load.clients).keys()].filter((n) => n % threads.length === thread);
+    const run = async () => {
       try {
-        await order(threads, (thread) => ({ kind: 'open', target, workload, clients: clientsOf(thread) }));
+        await order(threads, (thread) => ({ kind: 'open', targets, load, clients: clientsOf(thread) }));
         if (settlingMs > 0) await order(threads, () => ({ kind: 'run', ms: settlingMs }));
-        const before = await cpuSeconds(link);
+        const before = await cpuSeconds(targets);
         const results = await order(threads, () => ({ kind: 'run', ms: ms - settlingMs }));
-        return runOf(results, (await cpuSeconds(link)) - before);
+        return runOf(results, (await cpuSeconds(targets)) - before);
       } finally {
         await order(threads, () => ({ kind: 'close' }));
       }
     };
-    return inTime(withLink(target, run), ms);
+    return inTime(run(), ms);
   }
 
   async close(): Promise<void> {

@@ -2,6 +2,7 @@
 
 import { frameText } from '../../resp/request-frame.ts';
 import { ELEMENTS, IMITATIONS, type KeyKind } from './imitations.ts';
+import type { RequestSource } from './prepared-load.ts';
 import { sumOf, type Workload } from './workload.ts';
 
 const TAG_DIGITS = 4;
@@ -66,9 +67,10 @@ export class RequestTemplate {
 }
 
 /** Draws commands by their weights. */
-export class RequestMix {
+export class RequestMix implements RequestSource {
+  readonly groups: number;
   /** Holds the latest pipeline. */
-  readonly out: Buffer;
+  private readonly out: Buffer;
   private readonly templates: RequestTemplate[];
   /** The cumulative shares: each is the share of a template and of those before it. */
   private readonly bounds: number[];
@@ -80,12 +82,12 @@ export class RequestMix {
     this.templates = Object.keys(workload.mix)
       .map((name) => IMITATIONS.get(name)!)
       .map(({ form, kind }) => new RequestTemplate(form, kind, workload));
+    this.groups = keyGroups(workload).groups;
     this.pipeline = workload.pipeline;
     this.out = Buffer.allocUnsafe(this.pipeline * Math.max(...this.templates.map(({ bytes }) => bytes.length)));
   }
 
-  /** Writes a pipeline into `out` and returns its length. */
-  draw(group: number): number {
+  draw(group: number): Uint8Array {
     let end = 0;
     for (let left = this.pipeline; left > 0; left--) {
       const lot = Math.random();
@@ -93,6 +95,6 @@ export class RequestMix {
       while (lot >= this.bounds[i]) i++;
       end = this.templates[i].write(this.out, end, group);
     }
-    return end;
+    return this.out.subarray(0, end);
   }
 }

@@ -1,0 +1,163 @@
+/**
+ * What do the cores of this machine gain? The requests are made beforehand, so the server gets nearly all CPU time.
+ * Default settings stand beside the peers, beside one worker, and beside a process for each core, which is the ceiling.
+ *
+ *   npm run bench -- cores [--only <loads>] [--servers <servers>] [--rounds 5] [--seconds 1] [--clients <number>]
+ *     [--also 'shards=16 connection-routing=even'] [--commit <commit>]
+ *
+ * `--only` and `--servers` are regular expressions for titles. `--also` adds Skein with these settings, and `--commit`
+ * that of another commit. Both may be repeated.
+ */
+import { availableParallelism } from 'node:os';
+import { parseArgs } from 'node:util';
+import { LoadGenerator, type Run } from '../../../src/tools/tune/load-generator.ts';
+import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import type { ServerCommand } from '../../../test/support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
+import { serverOfTree, unpackCommit } from '../../support/earlier-commit.ts';
+import { peers } from '../../support/peers.ts';
+import { ResultPage } from '../../support/result-page.ts';
+import { bundledSkein, settingsOf, tableHead, tableLine } from '../../support/run-options.ts';
+import { type CoreLoad, LOADS, prepare, taggedLoad } from './core-loads.ts';
+
+const CORES = availableParallelism();
+/** One thread of the generator sends what about this many workers can serve. */
+const CORES_PER_LOAD_THREAD = 6;
+/** Each run has new connections. Skein gets this long to spread them, and to start workers. */
+const SETTLING_MS = 1000;
+const PEER_SETTLING_MS = 100;
+/** V8 compiles the code of each worker during this time. */
+const WARM_MS = 5000;
+const DATA_PIPELINE = 2000;
+
+const text = { type: 'string' } as const;
+const { values } = parseArgs({
+  options: {
+    only: { ...text, default: '' },
+    servers: { ...text, default: '' },
+    rounds: { ...text, default: '5' },
+    seconds: { ...text, default: '1' },
+    clients: { ...text, default: String(16 * CORES) },
+    also: { ...text, multiple: true, default: [] },
+    commit: { ...text, multiple: true, default: [] },
+  },
+});
+const [rounds, clients] = [Number(values.rounds), Number(values.clients)];
+
+interface Contender {
+  readonly title: string;
+  readonly kind: 'peer' | 'one worker' | 'processes' | 'judged';
+  readonly command: ServerCommand;
+  readonly options?: Options;
+  readonly skeinOptions?: Options;
+}
+
+async function chooseContenders(): Promise<Contender[]> {
+  const command = await bundledSkein();
+  const skeinOptions = { workers: 1, shards: 1 };
+  const usual: Contender[] = [
+    ...peers().flatMap(([title, command]): Contender[] => [
+      { title, kind: 'peer', command },
+      { title: `${title}, io-threads ${CORES}`, kind: 'peer', command, options: { 'io-threads': CORES } },
+    ]),
+    { title: 'Skein, one worker', kind: 'one worker', command, skeinOptions },
+    { title: `Skein, ${CORES} processes`, kind: 'processes', command, skeinOptions },
+    { title: 'Skein, default', kind: 'judged', command },
+  ];
+  return [
+    ...usual.filter(({ title }) => new RegExp(values.servers).test(title)),
+    ...values.also.map(
+      (title): Contender => ({ title, kind: 'judged', command, skeinOptions: settingsOf(title.split(' ')) }),
+    ),
+    ...values.commit.map((title): Contender => ({ title, kind: 'judged', command: serverOfTree(unpackCommit(title)) })),
+  ];
+}
+
+/** Starts one process of a contender, with the data of the load, and with its replica if the load has one. */
+async function startProcess(group: ServerGroup, contender: Contender, load: CoreLoad): Promise<ServerProcess> {
+  const { command, skeinOptions } = contender;
+  // A master that has dropped its replica would look fast.
+  const options = { ...contender.options, ...load.options, 'client-output-buffer-limit': ['replica', 0, 0, 0] };
+  const server = await group.start({ command, options, skeinOptions, startsOver: true });
+  const client = await server.connect();
+  const data = [...load.data(clients)];
+  for (let at = 0; at < data.length; at += DATA_PIPELINE) await client.pipeline(data.slice(at, at + DATA_PIPELINE));
+  client.close();
+  if (load.hasReplica) await group.start({ command, options: { replicaof: ['127.0.0.1', server.port] } });
+  return server;
+}
+
+/** Waits until the replica has all writes, so that it takes no CPU time from the next server. */
+async function awaitReplica(server: ServerProcess): Promise<void> {
+  const client = await server.connect();
+  await client.must('SET', 'last', 'write');
+  if ((await client.must('WAIT', 1, 60_000)) !== 1) throw new Error('the replica has not caught up');
+  client.close();
+}
+
+/** Returns the runs of each contender, by round. */
+async function measure(generator: LoadGenerator, contenders: readonly Contender[], load: CoreLoad): Promise<Run[][]> {
+  const requests = prepare(load, clients);
+  const group = new ServerGroup();
+  try {
+    const runners: ((ms: number) => Promise<Run>)[] = [];
+    for (const contender of contenders) {
+      const servers: ServerProcess[] = [];
+      while (servers.length < (contender.kind === 'processes' ? CORES : 1))
+        servers.push(await startProcess(group, contender, load));
+      const targets = servers.map(({ port }) => ({ port }));
+      const settlingMs = contender.kind === 'judged' ? SETTLING_MS : PEER_SETTLING_MS;
+      const run = async (ms: number): Promise<Run> => {
+        const result = await generator.measure(targets, requests, settlingMs + ms, settlingMs);
+        if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
+        return result;
+      };
+      if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
+      await run(contender.kind === 'peer' ? 0 : WARM_MS);
+      runners.push(run);
+    }
+    return await inTurns(runners, rounds, (run) => run(1000 * Number(values.seconds)));
+  } finally {
+    await group.removeAll();
+  }
+}
+
+/** Returns the median of the rounds' ratios to the fastest contender of a kind, or a dash if there is none. */
+function ratioTo(kind: Contender['kind'], own: readonly Run[], contenders: readonly Contender[], all: Run[][]): string {
+  const [best] = all
+    .filter((_, i) => contenders[i].kind === kind)
+    .sort((a, b) => mediansOf(b).perSecond - mediansOf(a).perSecond);
+  return best === undefined ? '–' : median(own.map((run, round) => run.perSecond / best[round].perSecond)).toFixed(2);
+}
+
+function cellOf(runs: readonly Run[]): string {
+  const { perSecond, p99Ms, cpuMicros } = mediansOf(runs);
+  return `${(perSecond / 1000).toFixed(0)}, ${p99Ms.toFixed(1)}, ${((perSecond * cpuMicros) / 1e6).toFixed(1)}`;
+}
+
+const contenders = await chooseContenders();
+const judged = contenders.filter(({ kind }) => kind === 'judged');
+const generator = new LoadGenerator(Math.ceil(CORES / CORES_PER_LOAD_THREAD));
+const page = new ResultPage('cores', 'What the cores gain');
+page.add(
+  '',
+  `${clients} clients send requests that were made beforehand, and only count the replies and look for errors.`,
+  `Each cell has thousand commands per second, the p99 in ms, and the cores that the server has used: medians of ${rounds} rounds.`,
+  'The ratios are to one worker, to the best peer and to the processes: medians of the ratios within the rounds.',
+  'A replica takes its CPU time from the same cores.',
+  '',
+  tableHead(['', ...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`), 'goal']),
+);
+for (const load of [...LOADS, taggedLoad(clients)]) {
+  const title = `${load.title} -P ${load.pipeline}`;
+  if (!new RegExp(values.only).test(title)) continue;
+  const all = await measure(generator, contenders, load);
+  const ratios = judged.map((one) =>
+    (['one worker', 'peer', 'processes'] as const)
+      .map((kind) => ratioTo(kind, all[contenders.indexOf(one)], contenders, all))
+      .join(', '),
+  );
+  page.add(tableLine([title, ...all.map(cellOf), ...ratios, load.goal]));
+}
+page.save();
+await generator.close();
