@@ -27,7 +27,7 @@ import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '
 import { RecentNames } from '../../scripting/recent-names.ts';
 import type { ScriptHeader } from '../../scripting/script-header.ts';
 import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
-import { scriptSha } from '../../scripting/script-sha.ts';
+import { RecentShas } from '../../scripting/script-sha.ts';
 import { RUNS, TEXT_BYTES } from '../../scripting/script-store.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import { countCall } from '../call-statistics.ts';
@@ -112,6 +112,7 @@ export class Scripts implements ScriptHost {
   private undeclaredLength = 0;
   private readonly scriptLog: ScriptLog;
   private readonly recentNames = new RecentNames();
+  private readonly recentShas = new RecentShas();
   private readonly recentKeys: RecentKeys;
   /** The call forms, by command id. */
   private readonly forms: CallForm[] = [];
@@ -247,9 +248,10 @@ export class Scripts implements ScriptHost {
   }
 
   private resolveSource(args: Args, keys: number, readsOnly: boolean): Called | string {
-    const source = args.buf.subarray(args.starts[1], args.ends[1]);
-    const sha = scriptSha(source);
-    return this.checkHeader(sha, this.runtime.prepare(sha) ?? this.add(sha, source), keys, readsOnly);
+    const { buf, starts, ends } = args;
+    const sha = this.recentShas.of(buf, starts[1], ends[1]);
+    const header = this.runtime.prepare(sha) ?? this.add(sha, buf.subarray(starts[1], ends[1]));
+    return this.checkHeader(sha, header, keys, readsOnly);
   }
 
   private add(sha: string, source: Buffer): ScriptHeader | string {
