@@ -45,7 +45,7 @@ const BEFORE_MERGE = [
   'test/e2e/applications/{package-scripts,queue-patterns,rate-limiter-flexible,redlock,scheduler-scripts}.test.ts',
   'test/e2e/attach/{moving-memory,random-calls}.test.ts',
   'test/e2e/budgets/busy-servers.test.ts',
-  'test/e2e/checkers/{blocking-race,racing-scripts,racing-transactions,revoked-rights}.test.ts',
+  'test/e2e/checkers/{blocking-race,pipeline-order,racing-scripts,racing-transactions,revoked-rights}.test.ts',
   'test/e2e/clients/{blocking,client-side-caching,command-log,hostile-input,hot-keys,http-requests,ioredis}.test.ts',
   'test/e2e/clients/{node-redis,pause-and-slowlog,scripts,tls}.test.ts',
   'test/e2e/cluster/{cluster-clients,cluster-replies,node-commands,node-roles,replies-as-redis}.test.ts',
