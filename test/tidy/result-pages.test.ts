@@ -7,8 +7,6 @@ import { projectFiles } from './house-rules.ts';
 
 const CONDITIONS = /^Commit [0-9a-f]{8,}, \d{4}-\d\d-\d\d\. Node\.js [\d.]+ on \d+ cores/m;
 const PEERS = ['Redis 8.8', 'Valkey 9.1'];
-/** These were measured before their benchmarks had Valkey. A page leaves the list when it is measured again. */
-const WITHOUT_VALKEY = ['bench/results/embedded-replica.md', 'bench/results/library.md'];
 
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
 const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern).sort();
@@ -25,7 +23,7 @@ test('each result page has both peers in its tables', () => {
     const tables = read(page).match(/^\|.*/gm) ?? [];
     return PEERS.filter((peer) => !tables.some((line) => line.includes(peer))).map((peer) => `${page}: ${peer}`);
   });
-  expect(lacking).toEqual(WITHOUT_VALKEY.map((page) => `${page}: Valkey 9.1`));
+  expect(lacking).toEqual([]);
 });
 
 test('each chart is shown by a result page, which names its commit', () => {
