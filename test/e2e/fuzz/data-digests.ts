@@ -3,8 +3,9 @@
  * groups and the counters of streams, and it cannot skip keys that are not journalled or that expire meanwhile.
  */
 import { inspect } from 'node:util';
-import type { Reply } from '../../support/reply-reader.ts';
+import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
 /** A key, a field of a hash, the function libraries or the search indexes (database -1). */
 export interface DataItem {
@@ -53,6 +54,9 @@ export async function readData(client: RespClient, databases: number): Promise<D
   return items;
 }
 
+const isIncomplete = (reply: Reply): boolean =>
+  reply instanceof ReplyError && reply.message.startsWith('OOM the index is incomplete');
+
 /**
  * Returns the definitions of all search indexes. FT.INFO waits until an index has read all keys, so the fuzzer's values
  * get there.
@@ -61,6 +65,8 @@ async function readIndexes(client: RespClient): Promise<string> {
   await client.must('SELECT', 0);
   const definitions: unknown[] = [];
   for (const name of (await client.must('FT._LIST')) as Iterable<string>) {
+    // An index that has had no room is built again soon after it has got some.
+    await waitUntil('a complete index', async () => !isIncomplete(await client.call('FT.INFO', name)));
     const info = (await client.must('FT.INFO', name)) as Map<string, Reply>;
     definitions.push(['index_name', 'index_definition', 'attributes', 'stopwords_list'].map((part) => info.get(part)));
   }

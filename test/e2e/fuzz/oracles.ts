@@ -10,7 +10,14 @@ import { waitUntil } from '../../support/wait-until.ts';
 import type { SeededChoice } from '../differential/seeded-choice.ts';
 import { ask, RaftGroup } from '../raft/raft-group.ts';
 import { DATABASES } from './argument-values.ts';
-import { asOptions, drawDurabilityRule, drawSettings, type Settings, startSettings } from './random-settings.ts';
+import {
+  asOptions,
+  drawDurabilityRule,
+  drawSettings,
+  END_OF_ROUND,
+  type Settings,
+  startSettings,
+} from './random-settings.ts';
 import type { Words } from './sample-keys.ts';
 
 /** How to start Skein: as it is, or with planted faults. */
@@ -138,6 +145,8 @@ class RestartOracle extends Oracle {
     this.primary.signal(signal);
     await this.primary.exit();
     this.primary = this.servers.add(await this.primary.restart({ skeinOptions: asOptions(this.settings) }));
+    // The limits were for the load. Under them a search index has no room, and FT.INFO rightly fails.
+    await must(this.primary, 'CONFIG', 'SET', ...Object.entries(END_OF_ROUND).flat());
     await this.untilServing();
   }
 
