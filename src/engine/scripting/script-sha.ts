@@ -1,10 +1,10 @@
 /** The name of a script: the SHA1 of its source. */
 import { createHash } from 'node:crypto';
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
+import type { Args } from '../../resp/args.ts';
 
 const RECENT_SOURCES = 64;
 const MAX_RECENT_BYTES = 32 * 1024;
-import type { Args } from '../../resp/args.ts';
 
 /** Returns the SHA1 as 40 hexadecimal digits in lower case. */
 export function scriptSha(source: Uint8Array): string {
