@@ -3,6 +3,7 @@ import type { Session } from '../../src/engine/api/session/session.ts';
 import type { Dispatcher } from '../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../src/engine/dispatch/pipeline-reader.ts';
+import { Lane } from '../../src/engine/dispatch/turns/lane.ts';
 import type { ReplyWriter } from '../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../src/resp/request-reader.ts';
 
@@ -31,19 +32,18 @@ export function frames(set: boolean, count: number, key: () => number): Buffer {
 /** The function that it returns runs a buffer of commands as a connection does, and returns nanoseconds per command. */
 export function pipelineRunner({ dispatcher, executor, reply, session }: ServerDeps): (buf: Buffer) => number {
   const pipeline = new PipelineReader(executor);
+  const lane = new Lane(pipeline, reply, executor.batch);
   const reader = new RequestReader();
   return (buf) => {
     const begun = performance.now();
     let commands = 0;
     let inBatch = 0;
-    for (let pos = 0; pos < buf.length; pos = pipeline.ends[pipeline.count - 1]) {
-      pipeline.read(reader, buf, pos, buf.length, 0);
-      for (let i = 0; i < pipeline.count; ) {
-        const ran =
-          i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, Number.POSITIVE_INFINITY) : 0;
-        if (ran === 0) dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);
-        i += Math.max(ran, 1);
-      }
+    lane.open(session, reader, buf, 0, buf.length);
+    for (; lane.pos < lane.end; lane.pos = pipeline.ends[pipeline.count - 1]) {
+      lane.parse();
+      while (lane.next < pipeline.count)
+        if (dispatcher.scheduler.runAlone(lane) === 0)
+          dispatcher.dispatchCommand(session, pipeline.commands[lane.next], pipeline.args[lane.next++]);
       commands += pipeline.count;
       inBatch += pipeline.count;
       if (inBatch >= PIPELINE) {

@@ -141,7 +141,7 @@ export class QuietCommands {
   private isOrdinary(command: Command, args: Args, bits: number): boolean {
     const { dispatcher } = this;
     return (
-      command.fitsPipelineBatch &&
+      command.sharesLatch &&
       !command.hasSteps &&
       !this.hasRenames &&
       command.arityFits(args.count) &&

@@ -291,6 +291,13 @@ export class CommandContext implements RecordingOperation {
     this.refreshRules();
   }
 
+  /** Changes to another client between two operations under the same latch. */
+  beginClient(reply: ReplyWriter, db: number, noTouch: boolean): void {
+    this.reply = reply;
+    this.db = db;
+    this.noTouch = noTouch;
+  }
+
   /** Starts the next operation under the same latch. Everything else that `begin` read is still valid. */
   beginNext(args: Args): void {
     this.args = args;

@@ -22,10 +22,8 @@ export class Command extends CommandInfo {
   readonly isContainer: boolean;
   /** The gate checks nothing of its form except the number of arguments. */
   readonly isPlain: boolean;
-  /**
-   * It may run under a latch that is kept over several commands of a pipeline: src/engine/dispatch/pipeline-batch.ts.
-   */
-  readonly fitsPipelineBatch: boolean;
+  /** It may run under a latch that is kept over several commands: src/engine/dispatch/turns/shard-scheduler.ts. */
+  readonly sharesLatch: boolean;
   readonly hasSteps: boolean;
 
   constructor(spec: CommandSpec, id: number, parent: Command | null) {
@@ -37,8 +35,7 @@ export class Command extends CommandInfo {
     this.usesData = this.hasDataHandler || this.isScript || this.runsTransaction;
     this.isContainer = spec.subcommands !== undefined && this.run === null && this.session === null;
     this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
-    this.fitsPipelineBatch =
-      this.isPlain && this.oneKey && this.run !== null && this.session === null && !this.isScript;
+    this.sharesLatch = this.isPlain && this.oneKey && this.run !== null && this.session === null && !this.isScript;
     this.hasSteps = spec.steps !== undefined;
   }
 }

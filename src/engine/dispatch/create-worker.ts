@@ -32,7 +32,6 @@ import { Evictor } from './memory/evictor.ts';
 import { MemoryBudget } from './memory/memory-budget.ts';
 import { ClientViews } from './modes/client-views.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
-import { PipelineReader } from './pipeline-reader.ts';
 import type { ReplyLedger } from './replies/reply-ledger.ts';
 import type { WorkerRings } from './rings/ring-transport.ts';
 import { BlockedClients } from './waiting/blocked-clients.ts';
@@ -88,7 +87,6 @@ export interface WorkerDeps {
 export interface Engine {
   readonly ctx: CommandContext;
   readonly executor: Executor;
-  readonly pipeline: PipelineReader;
   readonly watches: Watches;
   readonly blocked: BlockedClients;
   readonly server: ServerContext;
@@ -236,7 +234,6 @@ export function createWorker(deps: WorkerDeps): Engine {
   return {
     ctx,
     executor,
-    pipeline: new PipelineReader(executor),
     watches,
     blocked,
     server,

@@ -61,12 +61,12 @@ import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, usesKeys } from './modes/session-modes.ts';
 import { feedMonitors } from './monitor-feed.ts';
-import { PipelineBatch } from './pipeline-batch.ts';
 import { CommandReplies } from './replies/command-replies.ts';
 import { ForwardedCommands } from './rings/forwarded-commands.ts';
 import { decodeForward, decodeServed, encodeServed, MESSAGE } from './rings/ring-messages.ts';
 import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
+import { ShardScheduler } from './turns/shard-scheduler.ts';
 import type { BlockedClients } from './waiting/blocked-clients.ts';
 import { hasLongPayload } from './waiting/long-payloads.ts';
 import { PausedCommands } from './waiting/paused-commands.ts';
@@ -78,8 +78,6 @@ const QUEUE_FULL = 'OOM there is no room for another queued command';
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
-/** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
-const BATCH_BYTES = 32 * 1024;
 
 export interface DispatcherDeps {
   server: ServerContext;
@@ -109,7 +107,7 @@ export class Dispatcher {
   /** It is null on a server that has all its data alone. */
   placement: Placement | null = null;
   readonly scripts: Scripts;
-  readonly pipelineBatch: PipelineBatch;
+  readonly scheduler: ShardScheduler;
   private readonly server: ServerContext;
   private readonly commands: CommandTable;
   private readonly executor: Executor;
@@ -162,7 +160,7 @@ export class Dispatcher {
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.add(session, command, args, session.tracks);
     this.blocked.attach({ ...deps, replies, runAgain });
-    this.pipelineBatch = new PipelineBatch({ ...deps, replies, commandStats: server.commandStats, host: this });
+    this.scheduler = new ShardScheduler({ ...deps, replies, commandStats: server.commandStats, host: this });
     const transport = (this.transport = new RingTransport(deps.rings));
     this.paused = new PausedCommands(counters);
     const { reads } = server.pushes;
@@ -330,9 +328,9 @@ export class Dispatcher {
     this.generation = bits & GENERATION_BITS;
   }
 
-  /** Returns true if a pipeline batch may run on this shard now (PipelineHost). */
-  admitsBatch(shard: number): boolean {
-    return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasCapacity(BATCH_BYTES);
+  /** See SchedulerHost. */
+  admitsHold(bytes: number): boolean {
+    return !this.pushes.log.anyMonitor && this.evictor.hasCapacity(bytes);
   }
 
   /** Counts commands of one shard, for INFO and for the routing of connections. */
@@ -349,7 +347,8 @@ export class Dispatcher {
     if (heldCount === 1) this.countUse(session, held[0], 1);
   }
 
-  private isForwarded(shard: number): boolean {
+  /** See SchedulerHost. */
+  isForwarded(shard: number): boolean {
     return this.ringMode && this.placement === null && this.ownerOf[shard] !== this.transport.worker;
   }
 

@@ -4,7 +4,7 @@
  *   execute ──► latches ──► is the state still the one that the gate saw? ──► runCommand ──► publish ──► release
  *                                                      reserve memory, run the handler, signal keys, stage effects
  *
- * Every data command goes through `runCommand`: also those of pipelines (pipeline-batch.ts), of EXEC and scripts
+ * Every data command goes through `runCommand`: also those of pipelines (shard-scheduler.ts), of EXEC and scripts
  * (atomic-batch.ts), and of blocked clients (ready-keys.ts).
  *
  * Invariant 1: `execute` returns with no latch held, also after an error of the handler.
@@ -206,7 +206,7 @@ export class Executor {
     ctx.begin(args, reply, db, now, noTouch);
     if (ctx.rules !== null) this.touchRuled(command, args);
     else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
-    if ((ctx.listening & OBSTACLES) !== 0) {
+    if (this.hasObstacles) {
       if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
       if (this.locks.stopCommand(command, args)) {
         this.latching.release();
@@ -402,7 +402,7 @@ export class Executor {
    * Lets the durability rule of each key decide whether the reply waits for a sync (rule "durable before visible",
    * rule "durability by key").
    */
-  private touchRuled(command: Command, args: Args): void {
+  touchRuled(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
     for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
     const keys = router.keysOf(command, args);
@@ -526,6 +526,20 @@ export class Executor {
 
   isStateUnchanged(): boolean {
     return this.stateWords[PROCESS.state] === this.gateBits;
+  }
+
+  /** True if commands may have to wait for blocked clients or locked keys in a held shard. It follows `ctx.begin`. */
+  get hasObstacles(): boolean {
+    return (this.ctx.listening & OBSTACLES) !== 0;
+  }
+
+  /**
+   * Returns true if the time and the interest of a held shard are still those of `ctx.begin`. Serving blocked clients
+   * can change both.
+   */
+  isShardUnchanged(shard: number): boolean {
+    const { nowMs, listening, headerWords } = this.ctx;
+    return this.f64s[shard][NEWEST_MS] === nowMs && (headerWords[shard][SHARD.interest] & ~listening) === 0;
   }
 
   /**

@@ -3,7 +3,6 @@ import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
-import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { PushHub } from '../../engine/pubsub/push-hub.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Host } from '../../env/host.ts';
@@ -14,16 +13,17 @@ import type { Connection } from './connection.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import type { InputBuffers } from './input-buffers.ts';
 import type { Outbox } from './outbox.ts';
+import type { Turn } from './turn.ts';
 
 /** What the connections of a worker share. */
 export interface ConnectionThread {
   readonly host: Pick<Host, 'soon' | 'guard'>;
   readonly dispatcher: Dispatcher;
   readonly outbox: Outbox;
-  readonly executor: Pick<Executor, 'batch' | 'ctx'>;
+  readonly executor: Executor;
   readonly pushes: PushHub;
   readonly reply: ReplyWriter;
-  readonly pipeline: PipelineReader;
+  readonly turn: Turn;
   readonly counters: Float64Array;
   readonly limits: ConnectionLimits;
   readonly inputs: InputBuffers;

@@ -1,15 +1,15 @@
 /**
  * One client connection: parses its input, runs its commands through the dispatcher, gives the replies to the outbox.
  *
- *   read buffer ──► onBytes ──► run ──► runCommands ──► endBatch ──► outbox ──► socket
- *                      │         │                         │
- *                      ▼         ▼                         ▼
+ *   read buffer ──► onBytes ──► turn (turn.ts), or at once ──► run (batch.ts) ──► endBatch ──► outbox ──► socket
+ *                      │                                        │
+ *                      ▼                                        ▼
  *                  UnparsedInput: partial frame, or commands that must wait ──► resume ──► run
  *
- * Input is parsed in the worker's read buffer. Only what cannot run yet is copied
- * (rule "waiting clients own their input").
+ * Short commands wait for those of the other clients. Long ones are parsed in the worker's read buffer, and only what
+ * cannot run yet is copied (rule "waiting clients own their input").
  *
- * A batch ends after `limits.batchBytes` of replies or BATCH_MS, and continues in a later event loop iteration. No
+ * What a batch leaves over continues in a later event loop iteration. No
  * command runs while one is parked, or while the client is throttled because it has much unsent output (`isPaused`).
  *
  * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input
@@ -26,30 +26,25 @@
 
 import type { Peer, Session } from '../../engine/api/session/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
-import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
+import { MAX_COMMAND_BYTES } from '../../engine/dispatch/turns/shard-scheduler.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import { Args } from '../../resp/args.ts';
-import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
-import { recordReply, recordRequest } from './command-sizes.ts';
+import type { Args } from '../../resp/args.ts';
+import { PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
+import { BATCH_END, type Batch, type BatchClient } from './batch.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { ConnectionThread } from './connection-thread.ts';
 import { LocalSocket } from './local-socket.ts';
 import type { ClientSocket } from './transport.ts';
+import { MAX_TURN_READ_BYTES, type TurnClient } from './turn.ts';
 import { UnparsedInput } from './unparsed-input.ts';
-
-/** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
-const COMMANDS_PER_CLOCK = 64;
-const BATCH_MS = 4;
 
 /** The destination of a connection that does not move. */
 const STAYS = -2;
 
-const NO_ARGS = new Args(0);
-
 /** Serves one client on a worker: runs its commands in order, and enforces its input and output limits. */
-export class Connection implements Peer, OutputOwner {
+export class Connection implements Peer, OutputOwner, BatchClient, TurnClient {
   readonly session: Session;
   private readonly socket: ClientSocket | LocalSocket;
   private readonly thread: ConnectionThread;
@@ -70,17 +65,17 @@ export class Connection implements Peer, OutputOwner {
   private parkedBytes = 0;
   /** True while CLIENT LIST shows buffer sizes other than 0 for this client. */
   private showsSizes = false;
-  /** The uptime at which the current batch began. */
-  private batchBeganMs = Number.NaN;
-  /** The arguments of the last command. They are valid until the batch ends. */
-  private lastArgs = NO_ARGS;
   /** True if this kind of socket cannot move to another thread. */
   readonly isFixed: boolean;
   /** The worker that the connection is to move to, or STAYS. */
   private destination = STAYS;
   private hasLoggedIn = false;
-  /** The last result of PipelineReader.expect. */
-  private expected = NOT_EXPECTED;
+  /** Its input that waits in the worker's turn. */
+  private waiting: Batch | null = null;
+  /** True while bytes that it has read wait for the end of the turn, so that a slow script must not read the next. */
+  private holdsBytes = false;
+  /** False if the commands or replies of its last batch were so long that a turn would copy more than it saves. */
+  private hasShortCommands = true;
 
   constructor(socket: ClientSocket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
     this.isFixed = isFixed;
@@ -100,13 +95,23 @@ export class Connection implements Peer, OutputOwner {
   // ---- input
 
   /** Handles newly read bytes, see ByteSink. Returns false if the socket must not be read until it is resumed. */
-  onBytes(buf: Buffer, start: number, end: number, freeFrom = 0): boolean {
-    const { counters } = this.thread;
+  onBytes(buf: Buffer, start: number, end: number, freeFrom = 0, mayWait = false): boolean {
+    const { counters, turn } = this.thread;
+    const { input } = this;
     counters[COUNTER.netInputBytes] += end - start;
     counters[COUNTER.readsProcessed]++;
+    // Input that cannot join the turn does not overtake it.
+    if (this.waiting !== null || (mayWait && !this.isPaused && !this.canJoinTurn(end - start))) {
+      this.holdsBytes = true;
+      turn.run();
+      this.holdsBytes = false;
+    }
     if (this.ending || this.closed) return false;
     this.thread.clientRecords.countRead(this.session.record, end - start);
-    const { input } = this;
+    if (mayWait && !this.isPaused && this.canJoinTurn(end - start)) {
+      this.waiting = turn.add(this, this.reader, input, buf, start, end);
+      return true;
+    }
     if (this.isPaused) {
       this.append(buf, start, end);
       this.hasBacklog = true;
@@ -125,9 +130,21 @@ export class Connection implements Peer, OutputOwner {
     return this.acceptsInput;
   }
 
-  lookAhead(buf: Buffer, start: number, end: number): void {
-    if (this.input.buf === null && !this.isAnonymous)
-      this.expected = this.thread.pipeline.expect(buf, start, end, this.session.db);
+  private canJoinTurn(newBytes: number): boolean {
+    const bytes = this.input.bytes + newBytes;
+    return (
+      this.hasShortCommands &&
+      this.session.authenticated &&
+      !this.hasBacklog &&
+      bytes >= this.reader.needBytes &&
+      bytes <= MAX_TURN_READ_BYTES &&
+      this.thread.turn.hasCapacity(bytes)
+    );
+  }
+
+  /** Runs its input that waits, before something that must come later. */
+  private catchUp(): void {
+    if (this.waiting !== null) this.thread.turn.run();
   }
 
   /** Returns true if `newBytes` may complete the partial frame, and its start fits into the `freeBytes` before them. */
@@ -196,125 +213,63 @@ export class Connection implements Peer, OutputOwner {
     if (buf !== null) this.run(buf, start, end);
   }
 
-  /** Runs a batch: the commands of buf[pos, end). Keeps what is left over. */
-  private run(buf: Buffer, pos: number, end: number): void {
+  /** Runs a batch: the commands of buf[start, end). */
+  private run(buf: Buffer, start: number, end: number): void {
+    const batch = this.thread.turn.takeBatch();
+    batch.open(this.session, this.reader, buf, start, end);
+    this.runBatch(batch, true);
+    this.thread.turn.giveBack(batch);
+  }
+
+  finishTurn(): void {
+    const { waiting } = this;
+    this.waiting = null;
+    // A slow script may have taken the input.
+    if (waiting!.keptCount === 0 && waiting!.pos === waiting!.end) return waiting!.handOver();
+    this.runBatch(waiting!, !this.isPaused);
+    this.endIfDone();
+  }
+
+  get isReady(): boolean {
+    return !this.isPaused && !this.thread.clientRecords.killWanted(this.session.record);
+  }
+
+  prepareReader(): void {
+    const { reader, session } = this;
+    reader.maxBulkBytes = this.thread.limits.bulkBytes;
+    reader.authenticated = session.authenticated || session.server.users.isOpen;
+  }
+
+  /** Passes on the replies that the batch has, and with `mayRun` runs its commands. Keeps what is left over. */
+  private runBatch(batch: Batch, mayRun: boolean): void {
     const { thread, session } = this;
     // Earlier pushes leave before the replies of these commands.
     if (session.isSubscriber || session.tracking !== null) {
       thread.pushes.catchUp();
       thread.batchClock.expire();
     }
-    if (this.closed) return;
     // CLIENT KILL has already answered, but its wake-up may reach this worker later than the input.
-    if (thread.clientRecords.killWanted(session.record)) return this.close();
+    if (!this.closed && thread.clientRecords.killWanted(session.record)) this.close();
     const start = thread.reply.pos;
-    thread.batchClock.beginBatch();
+    const { buf, start: inputStart, end } = batch;
     this.hasBacklog = false;
-    this.batchBeganMs = this.openSegment();
-    const pipeline = thread.pipeline.take();
-    const next = this.runCommands(buf, pos, end, pipeline);
-    thread.reply.max = Number.POSITIVE_INFINITY;
-    pipeline.release();
-    thread.loadMeter.recordBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
-    thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
-    if (next < end) this.keep(buf, next, end);
+    const why = batch.run(this, mayRun && !this.closed);
+    thread.loadMeter.recordBatch(this, batch.takeSpentMs());
+    if (why === BATCH_END.limit) this.hasBacklog = batch.pos < end;
+    else if (why === BATCH_END.parked) this.parkedBytes = batch.lastRequestBytes;
+    else if (why === BATCH_END.protocolError) this.protocolError();
+    else if (why === BATCH_END.close) this.ending = true;
+    if (session.newCommands > 0)
+      this.hasShortCommands =
+        batch.pos - inputStart + thread.reply.pos - start <= session.newCommands * MAX_COMMAND_BYTES;
+    if (!this.closed) thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
+    if (batch.pos < end && !this.ending && !this.closed) this.keep(buf, batch.pos, end);
     else if (buf === this.input.buf) this.input.drop();
     // Commands queued by MULTI count as input.
     if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
       this.closeOverInput();
     this.endBatch(start);
     thread.dispatcher.publish();
-  }
-
-  /** Parses and dispatches until the input is used up or the batch must end. Returns where the rest begins. */
-  private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
-    const { thread, session, reader } = this;
-    const { dispatcher, reply, limits } = thread;
-    const { ctx } = thread.executor;
-    const open = session.server.users.isOpen;
-    const { isAnonymous } = this;
-    const capacity = this.output.hardCapacity();
-    let endsAt = reply.pos + Math.min(limits.batchBytes, capacity);
-    // Only beyond this output can a reply be large enough for COMMANDLOG.
-    let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
-    reply.max = reply.pos + capacity;
-    let untilClock = COMMANDS_PER_CLOCK;
-    reader.maxBulkBytes = limits.bulkBytes;
-    reader.authenticated = open || session.authenticated;
-    reply.resp = session.resp;
-    while (pos < end) {
-      const next = pipeline.read(reader, buf, pos, end, session.db, this.expected);
-      if (next < 0) {
-        if (next === PROTOCOL_ERROR) this.protocolError();
-        return next === NEED_MORE ? pos : end;
-      }
-      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) recordRequest(session, pipeline, pos);
-      for (let i = 0; i < pipeline.count; i++) {
-        if (untilClock <= 0) {
-          if (this.nextSegment()) endsAt = stopAt = -1;
-          untilClock = COMMANDS_PER_CLOCK;
-        }
-        const replyAt = reply.pos;
-        const ran = i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, stopAt) : 0;
-        if (ran > 1) i += ran - 1;
-        const args = pipeline.args[i];
-        pos = pipeline.ends[i];
-        if (args.count === 0) continue;
-        untilClock -= ran === 0 ? 1 : ran;
-        this.lastArgs = args;
-        if (ran === 0 && dispatcher.dispatchCommand(session, pipeline.commands[i], args) !== ANSWERED) {
-          this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
-          return pos;
-        }
-        if (ctx.hasWorkedLong) {
-          ctx.openBudget = null;
-          untilClock = 0;
-        }
-        if (session.tracking !== null && thread.pushes.log.hasNews()) {
-          this.takeInvalidations();
-          if (this.closed) return end;
-        }
-        if (session.closeAfterReply) {
-          this.ending = true;
-          return end;
-        }
-        if (reply.pos > stopAt) {
-          recordReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt));
-          if (reply.pos > endsAt) {
-            this.hasBacklog = pos < end;
-            return pos;
-          }
-          stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
-        }
-      }
-      reader.authenticated = open || session.authenticated;
-      // After a login the rest of the batch has the limits of a user.
-      if (isAnonymous && !this.isAnonymous) return this.runCommands(buf, pos, end, pipeline);
-    }
-    return pos;
-  }
-
-  /** Reads the clock within a batch. Returns true if the batch has run for longer than BATCH_MS. */
-  private nextSegment(): boolean {
-    this.closeSegment(false);
-    this.thread.batchClock.beginBatch();
-    return this.openSegment() - this.batchBeganMs > BATCH_MS;
-  }
-
-  /** Begins a timed segment at the time of the batch clock, and returns that uptime. */
-  private openSegment(): number {
-    const { batchClock, timing, counters } = this.thread;
-    this.session.nowMs = batchClock.monotonicMs;
-    timing.openSegment(counters[COUNTER.commandsProcessed], batchClock.uptimeMs);
-    return batchClock.uptimeMs;
-  }
-
-  /** Ends a timed segment (see CommandTiming). With `hasArgs` the arguments of the last command are still valid. */
-  private closeSegment(hasArgs: boolean): number {
-    const { thread, session } = this;
-    const command = hasArgs ? session.lastCommand : -1;
-    const calls = thread.counters[COUNTER.commandsProcessed];
-    return (thread.batchClock.uptimeMs = thread.timing.closeSegment(calls, command, this.lastArgs, session));
   }
 
   private protocolError(): void {
@@ -331,15 +286,13 @@ export class Connection implements Peer, OutputOwner {
    * A command that has to wait for the end of the script is kept, with all input after it.
    */
   serveInScript(buf: Buffer, args: Args): void {
-    const { session, thread, output, socket } = this;
+    const { session, thread, output } = this;
     // The connection cannot move before the script ends, and it may bring SCRIPT KILL.
     if (this.isLeaving) this.moveTo(STAYS);
     const isIdle = !this.isPaused && !this.hasBacklog && this.input.buf === null && output.bytes === 0;
     if (!isIdle || session.isExecuting || this.inputEnded || session.busyState !== undefined) return;
-    const end = socket.readNow(buf);
+    const end = this.readInScript(buf);
     if (end === 0) return;
-    thread.counters[COUNTER.netInputBytes] += end;
-    thread.clientRecords.countRead(session.record, end);
     let pos = 0;
     const answer = thread.reply.writeAside(output.hardCapacity(), () => {
       pos = this.runInScript(buf, end, args);
@@ -353,13 +306,22 @@ export class Connection implements Peer, OutputOwner {
     this.scheduleResume();
   }
 
+  /** Fills `buf` with the client's next input, and returns its length. There is none while earlier replies are kept. */
+  private readInScript(buf: Buffer): number {
+    const { waiting, thread } = this;
+    if (waiting !== null && (waiting.keptCount > 0 || waiting.pos < waiting.end)) return waiting.takeInput(buf);
+    const end = this.holdsBytes ? 0 : this.socket.readNow(buf);
+    thread.counters[COUNTER.netInputBytes] += end;
+    if (end > 0) thread.clientRecords.countRead(this.session.record, end);
+    return end;
+  }
+
   /** Runs the commands of buf[0, end) that need not wait for the script. Returns where the rest begins. */
   private runInScript(buf: Buffer, end: number, args: Args): number {
     const { session, thread, reader } = this;
-    reader.maxBulkBytes = thread.limits.bulkBytes;
     let pos = 0;
     for (let waits = false; pos < end && !waits; ) {
-      reader.authenticated = session.server.users.isOpen || session.authenticated;
+      this.prepareReader();
       thread.reply.resp = session.resp;
       const next = reader.read(buf, pos, end, args);
       if (next === PROTOCOL_ERROR) this.protocolError();
@@ -496,9 +458,10 @@ export class Connection implements Peer, OutputOwner {
    * can show the change, no matter which client made it. Before the reply, they might overtake a value that the same
    * command has read.
    */
-  private takeInvalidations(): void {
+  takeInvalidations(): boolean {
     this.thread.pushes.gather();
     this.takePushes();
+    return !this.closed;
   }
 
   stream(buf: Buffer, start: number, end: number): boolean {
@@ -553,6 +516,7 @@ export class Connection implements Peer, OutputOwner {
   };
 
   private readonly resumeNow = (): void => {
+    this.catchUp();
     this.resumeScheduled = false;
     if (this.destination !== STAYS) this.socket.flush();
     if (this.isLeaving && this.output.bytes === 0) this.leave();
@@ -612,6 +576,7 @@ export class Connection implements Peer, OutputOwner {
 
   /** Called when the client has closed its side. Its commands are still answered. */
   onEnd(): void {
+    this.catchUp();
     this.inputEnded = true;
     this.endIfDone();
   }
@@ -627,14 +592,14 @@ export class Connection implements Peer, OutputOwner {
     this.ending = true;
     this.socket.flush();
     if (this.closed || this.owesOutput || this.output.pendingBytes > 0) return;
-    this.onClose();
+    this.forget();
     this.output.end();
   }
 
   /** Closes now, without sending the rest of the output. */
   close(): void {
     // This comes first, so that CLIENT LIST no longer shows the client when it sees the end.
-    this.onClose();
+    this.forget();
     this.socket.destroy();
   }
 
@@ -644,6 +609,11 @@ export class Connection implements Peer, OutputOwner {
   }
 
   onClose(): void {
+    this.catchUp();
+    this.forget();
+  }
+
+  private forget(): void {
     if (this.closed) return;
     this.output.closed = true;
     this.session.peer = null;
@@ -660,9 +630,9 @@ export class Connection implements Peer, OutputOwner {
     return this.output.closed;
   }
 
-  /** True if output waits in the outbox, or will come from another node. */
+  /** True if output waits in the outbox or the turn, or will come from another node. */
   get owesOutput(): boolean {
-    return this.output.owedBytes > 0 || this.session.busyState !== undefined;
+    return this.output.owedBytes > 0 || (this.waiting?.keptCount ?? 0) > 0 || this.session.busyState !== undefined;
   }
 
   private closeOverInput(): void {

@@ -16,11 +16,9 @@ import { decryptInto, decryptNow } from './node-internals/tls-reading.ts';
 export interface ByteSink {
   /**
    * Handles buf[start, end), and may write to buf[freeFrom, start). Returns false to stop reading until `resume`; bytes
-   * that are already received may still come.
+   * that are already received may still come. `mayWait` promises that the turn will run (Transport.turn).
    */
-  onBytes(buf: Buffer, start: number, end: number, freeFrom?: number): boolean;
-  /** Sees bytes that `onBytes` will probably get in a moment, and changes nothing. */
-  lookAhead?(buf: Buffer, start: number, end: number): void;
+  onBytes(buf: Buffer, start: number, end: number, freeFrom?: number, mayWait?: boolean): boolean;
   onEnd(): void;
   onClose(): void;
 }

@@ -9,14 +9,13 @@ import { type ByteSink, isEncrypted, readNow } from './socket-adoption.ts';
 import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls/tls-writer.ts';
 
-export interface TurnListener {
-  /** Called after the calls of ByteSink.lookAhead. All input that is passed on until `endTurn` has arrived by now. */
-  beginTurn(): void;
-  /** It may be called more than once for a turn. */
-  endTurn(): void;
+/** Keeps the input that may wait (ByteSink.onBytes). */
+export interface WaitingInput {
+  /** Runs its commands. */
+  run(): void;
 }
 
-export const NO_TURN_LISTENER: TurnListener = { beginTurn() {}, endTurn() {} };
+export const NO_TURN: WaitingInput = { run() {} };
 
 /** Each worker has one. */
 export interface Transport {
@@ -26,7 +25,7 @@ export interface Transport {
   readonly waitedMs: number;
   /** The number of those waits. */
   readonly waits: number;
-  listener: TurnListener;
+  turn: WaitingInput;
   /** Starts to read a new, paused socket. `makeSink` returns the receiver of its bytes. */
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void;
   /** Runs `run` when the input that has arrived so far has been served. */

@@ -17,6 +17,7 @@ import { Args } from '../../resp/args.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import type { Outbox } from '../net/outbox.ts';
 import type { Transport } from '../net/transport.ts';
+import { MAX_TURN_READ_BYTES } from '../net/turn.ts';
 import type { ToWorker } from '../threads/thread-messages.ts';
 import type { WorkerClients } from './worker-clients.ts';
 
@@ -24,7 +25,6 @@ import type { WorkerClients } from './worker-clients.ts';
 const POLL_EVERY_MS = 10;
 /** The script runs this many times as long as clients are served. */
 const SHARE_OF_SCRIPT = 10;
-const BUFFER_BYTES = 64 * 1024;
 /**
  * The messages that do not wait for the script: connections, and those without which no other worker could start to
  * take SCRIPT KILL.
@@ -98,7 +98,7 @@ export class SlowScriptPoller {
     this.ownBits = this.busyBit(thread);
     this.takeMessages();
     outbox.sendInScript();
-    this.buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
+    this.buffer ??= Buffer.allocUnsafeSlow(MAX_TURN_READ_BYTES);
     clients.serveInScript(this.buffer, this.args);
     this.deps.transport.flush();
     this.ownBits = 0;

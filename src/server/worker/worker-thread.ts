@@ -39,7 +39,8 @@ import { receiveSockets } from '../net/passage/socket-arrivals.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
-import type { Transport, TurnListener } from '../net/transport.ts';
+import type { Transport } from '../net/transport.ts';
+import { Turn } from '../net/turn.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
@@ -65,7 +66,7 @@ const LONGEST_TIMER_MS = 2 ** 30;
 const BRIEF_TIMER_MS = 100;
 
 /** Builds and connects all parts of one worker thread, and runs them when it is woken or gets a message. */
-export class WorkerThread implements ConnectionThread, TurnListener {
+export class WorkerThread implements ConnectionThread {
   readonly host: Host;
   readonly transport: Transport;
   readonly start: ThreadStart;
@@ -91,7 +92,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   readonly bufferCollector: BufferCollector;
   readonly deps: WorkerDeps;
   readonly executor;
-  readonly pipeline;
+  readonly turn = new Turn(this);
   readonly blocked;
   readonly server;
   readonly timing;
@@ -195,11 +196,10 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       running: access.heartbeats.taskWord(thread),
     };
     this.engine = createWorker(this.deps);
-    const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
+    const { executor, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
     this.executor = executor;
-    this.pipeline = pipeline;
     this.batchClock = new BatchClock(() => this.readClock(), uptimeMs);
-    transport.listener = this;
+    transport.turn = this.turn;
     this.blocked = blocked;
     this.server = server;
     this.timing = timing;
@@ -226,7 +226,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       clientBytes: () => this.clientRecords.totalBytes(),
       dropReferences: () => {
         this.inputs.dropUnneeded();
-        pipeline.dropLongBuffers();
+        this.turn.dropLongBuffers();
         this.args.dropLongBuffer();
         forgetLongViews();
       },
@@ -327,18 +327,6 @@ export class WorkerThread implements ConnectionThread, TurnListener {
    */
   markAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
-  }
-
-  // ---- TurnListener
-
-  beginTurn(): void {
-    this.pipeline.prefetchExpected();
-    this.batchClock.beginTurn();
-  }
-
-  endTurn(): void {
-    this.pipeline.forgetExpected();
-    this.batchClock.endTurn();
   }
 
   // ---- ConnectionThread

@@ -16,12 +16,14 @@ const ROUND_MS = 10_000;
 const MAX_STEPS = 3_000_000;
 
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
-const RUNS = 'src/engine/dispatch/pipeline-batch.ts';
+const RUNS = 'src/engine/dispatch/turns/shard-scheduler.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
 const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
 /** Where a unit releases its latches, and where its handler is about to begin. */
 const RELEASE = '    this.latching.release();\n    if (this.large.active)';
 const BEGIN = 'const start = reply.pos;\n    this.runCommand(command, args, reply);';
+const HOLD_BEGINS = '    this.bytesLeft = HOLD_BYTES;';
+const HOLD_ENDS = '    this.latches[shard].release();';
 
 /** Delays each lookup, so that its result is used later. */
 const SLOW_LOOKUP: Plant = {
@@ -31,35 +33,32 @@ const SLOW_LOOKUP: Plant = {
 };
 const NO_RELEASE_AT_END: Plant[] = [
   { file: EXECUTOR, text: RELEASE, replacement: '    if (this.large.active)' },
-  { file: RUNS, text: '    latch.release();', replacement: '' },
+  { file: RUNS, text: HOLD_ENDS, replacement: '' },
 ];
 const LATCH_NOT_TAKEN: Plant[] = [
   SLOW_LOOKUP,
   { file: EXECUTOR, text: 'return isFree || latching.acquire() ?', replacement: 'return true ?' },
   { file: EXECUTOR, text: 'latching.latches[ctx.held[0]].tryAcquire()', replacement: 'false' },
-  { file: RUNS, text: 'if (!executor.latching.latches[shard].tryAcquire()) return false;', replacement: '' },
+  { file: RUNS, text: '!this.latches[shard].tryAcquire() || ', replacement: '' },
+  { file: RUNS, text: 'latches[shard].holder() === 0 && latches[shard].tryAcquire()', replacement: 'true' },
   ...NO_RELEASE_AT_END,
 ];
 const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,
   ...NO_RELEASE_AT_END,
   { file: EXECUTOR, text: BEGIN, replacement: `this.latching.release(); ${BEGIN}` },
-  {
-    file: RUNS,
-    text: 'const latch = executor.latching.latches[shard];',
-    replacement: 'const latch = executor.latching.latches[shard]; latch.release();',
-  },
+  { file: RUNS, text: HOLD_BEGINS, replacement: `${HOLD_BEGINS} executor.latching.release();` },
 ];
 /** A run releases the latch after its first command and continues. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
   {
     file: RUNS,
-    text: 'commandStats.called(command.id, 0, false);',
-    replacement: 'if (i === from + 1) latch.release();',
+    text: 'if (!this.hasFailed) this.commandStats.called(command.id, 0, false);',
+    replacement: 'if (this.bytesLeft === HOLD_BYTES) executor.latching.release();',
   },
-  { file: RUNS, text: '!latch.isSought() &&', replacement: '' },
-  { file: RUNS, text: '    latch.release();', replacement: 'if (i === from) latch.release();' },
+  { file: RUNS, text: '!this.latches[shard].isSought() &&', replacement: '' },
+  { file: RUNS, text: HOLD_ENDS, replacement: 'if (this.bytesLeft === HOLD_BYTES) this.executor.latching.release();' },
 ];
 /** The owner delays forwarded commands but keeps their order. */
 const SLOW_OWNER: Plant = {

@@ -66,10 +66,10 @@ export abstract class Placement {
     return RUN;
   }
 
-  /** Returns true if commands of this client may skip `arrive` and run as a pipeline batch. */
+  /** Returns true if commands of this client may skip `arrive` and run by shard (ShardScheduler). */
   abstract beginBatch(session: Session, bits: number): boolean;
 
-  /** Returns true if that batch may have this command, whose only key is in `slot`. */
+  /** Returns true if this command of such a client may, whose only key is in `slot`. */
   admitsBatch(_session: Session, _command: CommandInfo, _slot: number): boolean {
     return true;
   }

@@ -63,6 +63,20 @@ export class BatchEffects {
     if (!command.handsOut) this.written.add(start);
   }
 
+  /** Moves all notes of `other` here, because its replies move by `offset` bytes into this batch. */
+  take(other: BatchEffects, offset: number): void {
+    for (let i = 0; i < other.touchedCount; i++) {
+      const shard = other.touched[i];
+      this.mark(shard, other.shown[shard]);
+      this.waits[shard] |= other.waits[shard];
+    }
+    this.wrote ||= other.wrote;
+    this.written.addBatchOf(other.written, offset);
+    if (other.replies !== null)
+      (this.replies ??= other.replies.newLedger()).take(other.replies, other.touched, other.touchedCount, offset);
+    other.clear();
+  }
+
   /** Forgets the batch. Call it at the end of a batch, or when its output is sent by another worker. */
   clear(): void {
     for (let i = 0; i < this.touchedCount; i++) {

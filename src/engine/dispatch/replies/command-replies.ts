@@ -44,9 +44,9 @@ export class CommandReplies {
     return ANSWERED;
   }
 
-  /** Counts a command of a pipeline batch that replied with an error. */
-  countFailure(command: CommandInfo, start: number): void {
-    countCall(this.server, command, this.reply, start, false);
+  /** Counts a command of a lane that has written an error to `reply`. */
+  countFailure(command: CommandInfo, reply: ReplyWriter, start: number): void {
+    countCall(this.server, command, reply, start, false);
   }
 
   /** Replies with an error to a command that does not run. */

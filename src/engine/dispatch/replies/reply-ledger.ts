@@ -26,4 +26,11 @@ export interface ReplyLedger {
   /** Returns a copy of the notes of this batch. */
   copyOffsets(): number[];
   endBatch(): void;
+  /** Returns an empty ledger that keeps the notes of one client, while the commands of others run. */
+  newLedger(): ReplyLedger;
+  /**
+   * Takes the notes of `other`, which is of the same kind, and ends its batch. That batch has used the first `count` of
+   * `shards`, and its replies move by `offset` bytes.
+   */
+  take(other: ReplyLedger, shards: Int32Array, count: number, offset: number): void;
 }

@@ -38,6 +38,11 @@ export class WrittenReplies {
     for (const element of elements) this.add(ELEMENTS - 1 - element);
   }
 
+  /** Adds the running batch of `other`, whose replies move by `offset` bytes. */
+  addBatchOf({ offsets, batch, count }: WrittenReplies, offset: number): void {
+    for (let i = batch; i < count; i++) this.add(offsets[i] < 0 ? offsets[i] : offsets[i] + offset);
+  }
+
   private grow(): void {
     const { offsets } = this;
     this.offsets = new Int32Array(offsets.length * 2);

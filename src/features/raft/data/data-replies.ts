@@ -127,6 +127,23 @@ export class DataReplies implements ReplyLedger {
     return this.marks.slice(0, this.count);
   }
 
+  newLedger(): DataReplies {
+    return new DataReplies(this.raft, this.ctx);
+  }
+
+  take(other: DataReplies, shards: Int32Array, count: number, offset: number): void {
+    for (let i = 0; i < count; i++) {
+      const region = this.raft.regionOfShard[shards[i]];
+      if (other.ledIn[shards[i]] === other.batch) this.ledIn[shards[i]] = this.batch;
+      if (other.provedIn[region] === other.batch) this.provedIn[region] = this.batch;
+    }
+    const { marks } = other;
+    for (let i = 0; i < other.count; i += MARK_WORDS)
+      this.addMark(marks[i] + offset, marks[i + 1], marks[i + 2] + (marks[i + 1] === PUSHES ? offset : 0));
+    this.readMode = Math.min(this.readMode, other.readMode);
+    other.endBatch();
+  }
+
   endBatch(): void {
     this.batch++;
     this.count = 0;

@@ -20,7 +20,7 @@ const MINUS = 45;
 
 function fits(command: Command | null, args: Args): boolean {
   return (
-    command?.fitsPipelineBatch === true &&
+    command?.sharesLatch === true &&
     args.located !== 0 &&
     args.ends[args.count - 1] - args.starts[0] <= MAX_BYTES &&
     command.arityFits(args.count)

@@ -37,8 +37,6 @@ export interface UringQueueEvents {
   onWork(): void;
   /** See Transport. */
   yieldToLoop(): void;
-  /** Called before a socket gets input that may have arrived after `deliver` began. */
-  onLaterInput(): void;
   /** Called when an operation of `awaitTime` or `awaitEventLoop` has completed. */
   onOwnCompletion(operation: number): void;
 }
@@ -127,7 +125,6 @@ export class UringQueue {
    * failed.
    */
   readDirectly(fd: number): number {
-    this.events.onLaterInput();
     return this.ring.system.receiveNow(fd, this.readAddress, this.readCapacity);
   }
 
@@ -194,7 +191,6 @@ export class UringQueue {
     }
     let at = this.end - ARRIVAL_WORDS;
     if (buffer > 0 && at >= this.first && this.continuesAt(at, tag, buffer)) {
-      this.events.onLaterInput();
       this.arrivals[at + RESULT] += result;
     } else {
       at = this.end;
@@ -228,21 +224,9 @@ export class UringQueue {
     return this.first < this.end || this.behind.size > 0;
   }
 
-  /** Shows the arrivals to their connections before any of them runs, if there are several. */
-  announce(): void {
-    const { arrivals, first, end } = this;
-    if (end - first < 2 * ARRIVAL_WORDS) return;
-    for (let at = first; at < end; at += ARRIVAL_WORDS) {
-      const start = arrivals[at + BUFFER] * RECEIVE_BUFFER_BYTES;
-      if (start < 0) continue;
-      const { sink } = this.sockets[arrivals[at + TAG] >> OPERATION_BITS]!;
-      sink!.lookAhead?.(this.ring.received, start, start + arrivals[at + RESULT]);
-    }
-  }
-
   /**
-   * Passes the arrivals so far to their connections, which run commands. Those that come meanwhile wait for the next
-   * call.
+   * Passes the arrivals so far to their connections, which may run commands. Those that come meanwhile wait for the
+   * next call.
    */
   deliver(): void {
     const { end } = this;
@@ -271,7 +255,6 @@ export class UringQueue {
    * `submit` for `waits`.
    */
   keepArrivals(waits = false): void {
-    this.events.onLaterInput();
     this.submit(waits);
     while (this.first < this.end) {
       const [tag, result, buffer, isLast] = this.arrivals.subarray(this.first, (this.first += ARRIVAL_WORDS));

@@ -121,7 +121,7 @@ export class UringSocket extends ClientSocket {
       if (result >= LONG_INPUT_BYTES) this.directReadsLeft = SHORT_READS;
       // Most pauses end before the client sends more, and cost nothing if the receive goes on.
       const mustStop = this.isPaused || this.directReadsLeft > 0;
-      this.isPaused = !this.sink!.onBytes(buf, start, start + result, start);
+      this.isPaused = !this.sink!.onBytes(buf, start, start + result, start, true);
       if (mustStop) this.cancel();
     } else if (result > 0 || result === -ENOBUFS) this.readDirectly();
     else if (result !== -ECANCELED) this.end(result);
@@ -159,7 +159,7 @@ export class UringSocket extends ClientSocket {
     if (bytes === 0) this.end(0);
     if (bytes <= 0) return;
     this.directReadsLeft = bytes >= LONG_INPUT_BYTES ? SHORT_READS : Math.max(this.directReadsLeft - 1, 0);
-    this.isPaused = !this.sink!.onBytes(queue.readBuffer, queue.readStart, queue.readStart + bytes, 0);
+    this.isPaused = !this.sink!.onBytes(queue.readBuffer, queue.readStart, queue.readStart + bytes, 0, true);
   }
 
   /**

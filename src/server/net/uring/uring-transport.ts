@@ -16,7 +16,7 @@ import type { Host } from '../../../env/host.ts';
 import { IoUring, NoUringError } from '../../../env/io-uring.ts';
 import { socketFd } from '../node-internals/handles.ts';
 import { type ByteSink, isEncrypted, ReadBuffer, watchForClose } from '../socket-adoption.ts';
-import { type ClientSocket, NO_TURN_LISTENER, type Transport, TurnTasks } from '../transport.ts';
+import { type ClientSocket, type Transport, TurnTasks, type WaitingInput } from '../transport.ts';
 import { OPERATION, UringQueue } from './uring-queue.ts';
 import { UringSocket } from './uring-socket.ts';
 
@@ -28,7 +28,6 @@ export class UringTransport implements Transport {
   readonly name = 'uring';
   waitedMs = 0;
   waits = 0;
-  listener = NO_TURN_LISTENER;
   private readonly host: Host;
   private readonly ofNode: Transport;
   private readonly ring = new IoUring();
@@ -55,7 +54,6 @@ export class UringTransport implements Transport {
     this.queue = new UringQueue(this.ring, ReadBuffer.get(), {
       onWork: () => this.scheduleVisit(),
       yieldToLoop: () => this.yieldToLoop(),
-      onLaterInput: () => this.listener.endTurn(),
       onOwnCompletion: (operation) => this.onOwnCompletion(operation),
     });
     this.signal = this.listenForSignals();
@@ -79,6 +77,15 @@ export class UringTransport implements Transport {
       throw error;
     }
     return socket.resume();
+  }
+
+  /** Both transports fill the same turn, and either may run it. */
+  get turn(): WaitingInput {
+    return this.ofNode.turn;
+  }
+
+  set turn(turn: WaitingInput) {
+    this.ofNode.turn = turn;
   }
 
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
@@ -135,7 +142,7 @@ export class UringTransport implements Transport {
   private readonly visit = (): void => {
     this.isVisiting = true;
     this.ring.signals = false;
-    do this.turn();
+    do this.runTurn();
     while (this.stays && !this.mustYield);
     if (!this.stays && this.watchesEventLoop) this.queue.cancel(0, OPERATION.eventLoop);
     this.queue.submit();
@@ -149,7 +156,7 @@ export class UringTransport implements Transport {
     this.scheduleVisit();
   };
 
-  private turn(): void {
+  private runTurn(): void {
     const { queue } = this;
     if (this.stays && !(this.hasTimer && this.watchesEventLoop) && !this.mustYield) this.watchOthers();
     // The reply to a lone client leaves with the call that waits for its next request. Several sends would count as
@@ -158,10 +165,8 @@ export class UringTransport implements Transport {
     if (this.mayWait) this.waitForInput();
     if (queue.hasArrivals) {
       this.hadInput = true;
-      queue.announce();
-      this.listener.beginTurn();
       queue.deliver();
-      this.listener.endTurn();
+      this.turn.run();
     }
     this.tasks.run();
   }

@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { GATE } from '../../../../src/engine/api/session/verdict.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/entry-applier.ts';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
 import { BadEntryError, partsOfEntry } from '../../../../src/features/raft/data-entry.ts';
@@ -219,7 +220,14 @@ describe('the replies of a batch', () => {
       new RequestReader().read(bytes, 0, bytes.length, args);
       dispatcher.dispatch(node.client.session, args);
     };
-    return { waits: new QuorumWaits(parts), run };
+    /** Does what a lane does: keeps the effects while others run, and gives them back `offset` bytes later. */
+    const keep = (offset: number): void => {
+      const kept = new BatchEffects(ALL.end);
+      kept.take(executor.batch, 0);
+      expect([executor.batch.touchedCount, executor.batch.replies!.copyOffsets()]).toEqual([0, []]);
+      executor.batch.take(kept, offset);
+    };
+    return { waits: new QuorumWaits(parts), run, keep };
   }
 
   test.each([
@@ -231,30 +239,34 @@ describe('the replies of a batch', () => {
     ['DEL', READ_MODE.standard, 101, [0, 1]],
     ['INCR', READ_MODE.standard, 0, [0, 0]],
   ])('%s in mode %i with a lease until %i takes the tickets %j', (name, mode, leaseMs, tickets) => {
-    const node = new DataRig(MODE.leading);
-    const { waits, run } = batchOf(node);
-    const [region] = node.raft.regions;
-    raftClient(node.client.session).readMode = mode;
-    region.status[STATUS.leaseUntilMs] = leaseMs;
-    run(name, A);
-    // Only the role at the time when the latch was held counts.
-    node.setMode(MODE.following);
-    expect(waits.areLost(waits.withTickets([]))).toBe(tickets.includes(1));
-    expect([region.newestTicket(TICKET.log), region.newestTicket(TICKET.index)]).toEqual(tickets);
+    for (const isKept of [false, true]) {
+      const node = new DataRig(MODE.leading);
+      const { waits, run, keep } = batchOf(node);
+      const [region] = node.raft.regions;
+      raftClient(node.client.session).readMode = mode;
+      region.status[STATUS.leaseUntilMs] = leaseMs;
+      run(name, A);
+      // Only the role at the time when the latch was held counts.
+      node.setMode(MODE.following);
+      if (isKept) keep(0);
+      expect(waits.areLost(waits.withTickets([]))).toBe(tickets.includes(1));
+      expect([region.newestTicket(TICKET.log), region.newestTicket(TICKET.index)]).toEqual(tickets);
+    }
   });
 
-  test('get their own outcomes if only the first log entry was committed', () => {
+  test.each([0, 70])('get their own outcomes if only the first log entry was committed, moved by %i bytes', (start) => {
     const node = new DataRig(MODE.leading);
-    const { waits, run } = batchOf(node);
+    const { waits, run, keep } = batchOf(node);
     const { reply, executor } = node.worker;
     run('INCR', A);
     node.cut();
     node.commit();
     for (const words of [['INCR', A], ['PING'], ['LLEN', A], ['SETNX', A, '1']]) run(...words);
+    if (start > 0) keep(start);
     node.setMode(MODE.deposed);
     const bytes = waits.withoutLost({
       bytes: reply.buf.subarray(0, reply.pos),
-      start: 0,
+      start,
       wrote: true,
       written: new Int32Array(),
       positions: [0, node.journals[0].head()],

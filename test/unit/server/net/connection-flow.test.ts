@@ -1,13 +1,12 @@
 /** Tests a connection between a fake socket and a fake dispatcher. */
 import type { Socket } from 'node:net';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ServerContext } from '../../../../src/engine/api/session/session.ts';
 import { Session } from '../../../../src/engine/api/session/session.ts';
 import { ANSWERED, PARKED } from '../../../../src/engine/api/session/verdict.ts';
 import type { BlockedCommand } from '../../../../src/engine/api/session/waiting.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
-import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import type { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import type { ClientInfo } from '../../../../src/engine/stats/client-info.ts';
@@ -15,7 +14,7 @@ import { ClientRecords, createClientRecords, RECORD_BYTES } from '../../../../sr
 import { COUNTER, COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import { processHost } from '../../../../src/env/host.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
-import type { Args } from '../../../../src/resp/args.ts';
+import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { BatchClock } from '../../../../src/server/net/batch-clock.ts';
 import { ClientMemory } from '../../../../src/server/net/client-memory.ts';
@@ -26,6 +25,7 @@ import { InputBuffers } from '../../../../src/server/net/input-buffers.ts';
 import { Outbox } from '../../../../src/server/net/outbox.ts';
 import { SyncPacing } from '../../../../src/server/net/sync-pacing.ts';
 import { ClientSocket } from '../../../../src/server/net/transport.ts';
+import { Turn } from '../../../../src/server/net/turn.ts';
 import { type Command, frame } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
@@ -83,6 +83,8 @@ class World {
   readonly ran: string[] = [];
   readonly connection: Connection;
   readonly session: Session;
+  readonly turn: Turn;
+  readonly dispatcher: Dispatcher;
   nowMs = 1_000_000;
   uptimeMs = 0;
   /** The simulated duration of each command. */
@@ -116,14 +118,16 @@ class World {
       dispatcher: {
         dispatchCommand: (_: Session, __: unknown, args: Args) => this.dispatch(args, reply),
         // Each command runs separately.
-        pipelineBatch: { run: () => 0 },
+        scheduler: { runAlone: () => 0, begin() {}, add: () => false },
         publish() {},
       } as unknown as Dispatcher,
       outbox,
       reply,
       executor,
       pushes: { catchUp() {} } as PushHub,
-      pipeline: new PipelineReader(executor),
+      get turn() {
+        return turn;
+      },
       counters: this.counters,
       limits: this.limits,
       clientRecords: this.records,
@@ -140,6 +144,8 @@ class World {
       forget: () => {},
       logClosing: (_, before, after) => this.log.push(before + after),
     };
+    const turn = (this.turn = new Turn(thread));
+    this.dispatcher = thread.dispatcher;
     this.session = new Session(
       {
         sizeLogs: { recordReply() {} },
@@ -551,4 +557,78 @@ test('commands behind a parked one run after a half-close, also if its reply thr
     return world.socket.destroyed;
   });
   expect(world.ran).toEqual(['PARK', 'ECHO']);
+});
+
+describe('input that waits for the turn', () => {
+  /** Passes on bytes as a transport does, and overwrites its buffer afterwards. */
+  function offer({ connection }: World, bytes: Buffer): void {
+    const buf = Buffer.from(bytes);
+    connection.onBytes(buf, 0, buf.length, 0, true);
+    buf.fill('!');
+  }
+
+  function waiting(): World {
+    const world = new World();
+    world.session.authenticated = true;
+    offer(world, frame(echo('first')));
+    expect(world.ran).toEqual([]);
+    return world;
+  }
+
+  test.each<[string, (world: World) => unknown, string[]]>([
+    ['a short read', (world) => offer(world, frame(['SHORT', 'x'])), ['ECHO']],
+    ['a long read', (world) => offer(world, frame(['LONG', 'x'.repeat(100_000)])), ['ECHO', 'LONG']],
+    ['a read that may not wait', (world) => world.send(['NOW', 'x']), ['ECHO', 'NOW']],
+    ['the end', ({ connection }) => connection.onEnd(), ['ECHO']],
+    ['the close', ({ connection }) => connection.onClose(), ['ECHO']],
+  ])('is not overtaken by %s', (_, event, ran) => {
+    const world = waiting();
+    event(world);
+    expect(world.ran).toEqual(ran);
+  });
+
+  test('does not run after the server has closed the connection', () => {
+    const world = waiting();
+    world.connection.close();
+    world.turn.run();
+    expect(world.ran).toEqual([]);
+  });
+
+  test('may be cut anywhere', async () => {
+    const bytes = Buffer.concat(['one', 'two', 'three'].map((text) => frame(echo(text))));
+    for (let cut = 1; cut < bytes.length; cut++) {
+      const world = waiting();
+      for (const part of [bytes.subarray(0, cut), bytes.subarray(cut)]) offer(world, part);
+      world.turn.run();
+      await waitUntil('all replies', () => world.socket.sent.endsWith(bulk('three')));
+      expect(world.socket.sent).toBe(['first', 'one', 'two', 'three'].map(bulk).join(''));
+    }
+  });
+
+  test('can be taken by a slow script, and then does not run again', () => {
+    const world = waiting();
+    const dispatchInScript = (_: Session, args: Args) => {
+      world.ran.push(`${args.text(0)} in the script`);
+      return ANSWERED;
+    };
+    Object.assign(world.dispatcher, { dispatchInScript });
+    world.connection.serveInScript(Buffer.alloc(100), new Args());
+    world.turn.run();
+    expect(world.ran).toEqual(['ECHO in the script']);
+  });
+
+  test('keeps a slow script from reading a socket whose next bytes wait for it', () => {
+    const readNow = vi.spyOn(ClientSocket.prototype, 'readNow').mockReturnValue(0);
+    onTestFinished(() => readNow.mockRestore());
+    const world = waiting();
+    const poll = () => {
+      world.connection.serveInScript(Buffer.alloc(100), new Args());
+      return ANSWERED;
+    };
+    Object.assign(world.dispatcher, { dispatchCommand: poll });
+    offer(world, frame(echo('second')));
+    expect(readNow).not.toHaveBeenCalled();
+    world.turn.run();
+    expect(readNow).toHaveBeenCalledOnce();
+  });
 });

@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { processHost } from '../../../../src/env/host.ts';
 import { NodeTransport } from '../../../../src/server/net/node-transport.ts';
-import { ClientSocket } from '../../../../src/server/net/transport.ts';
 
 class FakeSocket {
   isPaused = false;
@@ -29,28 +28,34 @@ class FakeSocket {
   }
 }
 
-/** A transport whose sinks log what they get. A sink stops reading after bytes that end with "!". */
-function rig(onBytes: (text: string) => void = () => {}) {
+/** A transport whose sinks log what they get, when its turn runs if they may wait. "!" stops the reading. */
+function rig(onBytes: () => void = () => {}) {
   const immediates: (() => void)[] = [];
   const transport = new NodeTransport({ ...processHost, soon: (run) => void immediates.push(run) }, null);
   const log: string[] = [];
+  const waiting: (() => void)[] = [];
+  transport.turn = {
+    run() {
+      for (const run of waiting.splice(0)) run();
+    },
+  };
   const connect = (name: string) => {
     const socket = new FakeSocket();
-    let adopted!: ClientSocket;
-    transport.adopt(socket as unknown as Socket, (own) => {
-      adopted = own;
-      return {
-        onBytes(buf, start, end) {
-          const text = buf.toString('latin1', start, end);
-          log.push(`${name} ${text.slice(0, 8)}`);
-          onBytes(text);
-          return !text.endsWith('!');
-        },
-        onEnd: () => void log.push(`${name} ends`),
-        onClose: () => void log.push(`${name} closes`),
-      };
-    });
-    return Object.assign(socket, { adopted });
+    transport.adopt(socket as unknown as Socket, () => ({
+      onBytes(buf, start, end, _, mayWait) {
+        const text = buf.toString('latin1', start, end);
+        const run = (): void => {
+          log.push(`${name} ${text}`);
+          onBytes();
+        };
+        if (mayWait) waiting.push(run);
+        else run();
+        return !text.endsWith('!');
+      },
+      onEnd: () => void log.push(`${name} ends`),
+      onClose: () => void log.push(`${name} closes`),
+    }));
+    return socket;
   };
   const endIteration = (): void => {
     for (const run of immediates.splice(0)) run();
@@ -58,7 +63,7 @@ function rig(onBytes: (text: string) => void = () => {}) {
   return { transport, log, immediates, endIteration, a: connect('a'), b: connect('b') };
 }
 
-test('short reads run together after the iteration, and their tasks follow in the same one', () => {
+test('reads run together after the iteration, and their tasks follow in the same one', () => {
   const { transport, log, immediates, endIteration, a, b } = rig(() => transport.afterTurn(() => log.push('task')));
   a.receive('1');
   b.receive('2');
@@ -67,46 +72,12 @@ test('short reads run together after the iteration, and their tasks follow in th
   expect([log, immediates]).toEqual([['a 1', 'b 2', 'task', 'task'], []]);
 });
 
-test.each([
-  ['a short read', 'data', Buffer.from('2'), 'a 2'],
-  ['a long read', 'data', Buffer.alloc(1000, '2'), 'a 22222222'],
-  ['the end', 'end', undefined, 'a ends'],
-  ['the close', 'close', undefined, 'a closes'],
-])('%s does not overtake a read that waits', (_, event, value, entry) => {
-  const { log, endIteration, a } = rig();
-  a.receive('1');
-  a.emit(event, value);
-  endIteration();
-  expect(log).toEqual(['a 1', entry]);
-});
-
-test('the last result of the sink decides whether the socket is read', () => {
-  const { endIteration, a, b } = rig();
-  b.receive('1!');
-  b.receive('2');
+test('the sink decides whether the socket is read, and hears of its end', () => {
+  const { log, a, b } = rig();
   a.receive('1!');
-  endIteration();
-  expect([a.isPaused, b.isPaused]).toEqual([true, false]);
-});
-
-test('a slow script can take a read that waits, which then does not run again', () => {
-  const taken = Buffer.alloc(4);
-  const { log, endIteration, a, b } = rig(() => b.adopted.readNow(taken));
-  a.receive('script');
-  b.receive('kill');
-  endIteration();
-  expect([log, String(taken)]).toEqual([['a script'], 'kill']);
-});
-
-test('a slow script does not read a socket whose long read waits for it', () => {
-  const readSocket = vi.spyOn(ClientSocket.prototype, 'readNow').mockReturnValue(0);
-  onTestFinished(() => readSocket.mockRestore());
-  const { a, b } = rig((text) => text === 'script' && b.adopted.readNow(Buffer.alloc(4)));
-  a.receive('script');
-  b.receive('x'.repeat(1000));
-  expect(readSocket).not.toHaveBeenCalled();
-  b.adopted.readNow(Buffer.alloc(4));
-  expect(readSocket).toHaveBeenCalledOnce();
+  b.receive('2');
+  for (const event of ['end', 'close']) b.emit(event, undefined);
+  expect([a.isPaused, b.isPaused, log]).toEqual([true, false, ['b ends', 'b closes']]);
 });
 
 test('a lone client is answered inside its read, until another one sends', () => {

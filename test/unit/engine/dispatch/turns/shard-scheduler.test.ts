@@ -3,14 +3,16 @@
  * between.
  */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
-import { Latch } from '../../../../native-free-shm/sync/latch.ts';
-import type { Session } from '../../../../src/engine/api/session/session.ts';
-import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
-import { RequestReader } from '../../../../src/resp/request-reader.ts';
-import type { Journal } from '../../../../src/storage/journal/journal.ts';
-import { NOTIFY, PROCESS, SHARD, STATE, STATE_GENERATION } from '../../../../src/storage/shard/shared-memory.ts';
-import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-process.ts';
+import { describe, expect, test, vi } from 'vitest';
+import { Latch } from '../../../../../native-free-shm/sync/latch.ts';
+import type { Session } from '../../../../../src/engine/api/session/session.ts';
+import { PipelineReader } from '../../../../../src/engine/dispatch/pipeline-reader.ts';
+import { Lane } from '../../../../../src/engine/dispatch/turns/lane.ts';
+import { RequestReader } from '../../../../../src/resp/request-reader.ts';
+import type { Journal } from '../../../../../src/storage/journal/journal.ts';
+import { PROCESS, SHARD, STATE, STATE_GENERATION } from '../../../../../src/storage/shard/shared-memory.ts';
+import { frame } from '../../../../support/resp-client.ts';
+import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../../commands/in-process.ts';
 
 type Command = readonly string[];
 const WIDE = Number.POSITIVE_INFINITY;
@@ -19,33 +21,42 @@ const OTHER_THREAD = 1;
 
 class Pipelines {
   readonly server: InProcess;
-  private readonly pipeline: PipelineReader;
-  /** The number of commands in each batch since the last takeRan(). */
+  /** The number of commands in each run of a lane alone, since the last takeRan(). */
   ran: number[] = [];
 
   constructor(options: InProcessOptions = {}) {
     this.server = new InProcess(options);
-    this.pipeline = new PipelineReader(this.server.parts().executor);
+  }
+
+  open(session: Session, commands: readonly Command[]): Lane {
+    const { executor, reply } = this.server.parts();
+    const input = Buffer.concat(commands.map(frame));
+    const lane = new Lane(new PipelineReader(executor), reply, executor.batch);
+    lane.open(session, new RequestReader(), input, 0, input.length);
+    return lane;
   }
 
   /** Sends the commands as one pipeline and returns their concatenated replies. */
-  send(commands: readonly Command[], session: Session = this.server.session, stopAt = WIDE, untimed = 1000): string {
-    const { dispatcher, executor, reply } = this.server.parts();
+  send(commands: readonly Command[], session: Session = this.server.session, stopBytes = WIDE, untimed = 1000): string {
     this.server.timing.countdown.fill(untimed);
-    const words = (command: Command) =>
-      `*${command.length}\r\n${command.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`;
-    const input = Buffer.from(commands.map(words).join(''));
-    const { pipeline } = this;
-    for (let pos = 0; pos < input.length; pos = pipeline.ends[pipeline.count - 1]) {
-      pipeline.read(new RequestReader(), input, pos, input.length, session.db);
-      for (let i = 0; i < pipeline.count; ) {
-        const ran = i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, stopAt) : 0;
-        if (ran > 0) this.ran.push(ran);
-        else dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);
-        i += Math.max(ran, 1);
+    return this.finish(this.open(session, commands), stopBytes);
+  }
+
+  /** Runs the rest of a lane alone, and returns those replies. Each run stops beyond `stopBytes`. */
+  finish(lane: Lane, stopBytes = WIDE): string {
+    const { dispatcher, executor, reply } = this.server.parts();
+    const { pipeline } = lane;
+    while (lane.pos < lane.end) {
+      if (lane.next === pipeline.count) lane.parse();
+      lane.stopAt = reply.pos + stopBytes;
+      const ran = dispatcher.scheduler.runAlone(lane);
+      if (ran > 0) this.ran.push(ran);
+      else {
+        dispatcher.dispatchCommand(lane.session!, pipeline.commands[lane.next], pipeline.args[lane.next]);
+        lane.pos = pipeline.ends[lane.next++];
       }
-      executor.batch.clear();
     }
+    executor.batch.clear();
     const out = reply.buf.toString('latin1', 0, reply.pos);
     reply.rewind(0);
     return out;
@@ -148,11 +159,11 @@ describe('commands under one latch', () => {
       published++;
       if (published === 2) other.want();
     };
-    const { pipelineBatch } = pipelines.server.parts().dispatcher;
-    const run = pipelineBatch.run.bind(pipelineBatch);
+    const { scheduler } = pipelines.server.parts().dispatcher;
+    const run = scheduler.runAlone.bind(scheduler);
     const lengths: number[] = [];
-    pipelineBatch.run = (session, pipeline, from, stopAt) => {
-      const ran = run(session, pipeline, from, stopAt);
+    scheduler.runAlone = (lane) => {
+      const ran = run(lane);
       lengths.push(ran);
       other.unwant();
       return ran;
@@ -241,13 +252,6 @@ describe('commands under one latch', () => {
     ['of a transaction', ({ server }) => server.run('MULTI')],
     ['without replies', ({ server }) => server.run('CLIENT', 'REPLY', 'OFF')],
     ['of a client that tracks', ({ server }) => server.run('CLIENT', 'TRACKING', 'ON', 'BCAST')],
-    ['while somebody watches a key', ({ server }) => server.runAs(server.connect(), 'WATCH', 'other')],
-    [
-      'while events are wanted',
-      ({ server }) => {
-        server.access.process[PROCESS.notify] = NOTIFY.keyspaceEvents;
-      },
-    ],
     [
       'while the journal cannot follow',
       ({ server }) => {
@@ -282,10 +286,153 @@ describe('commands under one latch', () => {
     prepare(pipelines);
     const { dispatcher, session } = pipelines.server.parts();
     pipelines.server.timing.countdown.fill(1000);
-    const pipeline = new PipelineReader(pipelines.server.parts().executor);
-    const input = Buffer.from('*2\r\n$4\r\nINCR\r\n$7\r\ncounter\r\n'.repeat(3));
-    pipeline.read(new RequestReader(), input, 0, input.length, 0);
-    expect(dispatcher.pipelineBatch.run(session, pipeline, 0, WIDE)).toBe(0);
+    const lane = pipelines.open(session, increments(3));
+    lane.parse();
+    expect(dispatcher.scheduler.runAlone(lane)).toBe(0);
     expect(pipelines.server.access.latches[0].held()).toBe(false);
+  });
+});
+
+/** Runs a pipeline for each session, together. Returns the replies and the effects of each. */
+function together(pipelines: Pipelines, sent: readonly (readonly [Session, readonly Command[]])[]) {
+  const { dispatcher, executor, reply } = pipelines.server.parts();
+  pipelines.server.timing.countdown.fill(1000);
+  const lanes = sent.map(([session, commands]) => pipelines.open(session, commands));
+  dispatcher.scheduler.begin();
+  for (const lane of lanes) if (lane.parse() >= 0 && dispatcher.scheduler.add(lane)) lane.keepReplies(WIDE, WIDE);
+  while (dispatcher.scheduler.runSome());
+  return lanes.map((lane) => {
+    const { batch } = executor;
+    const { keptCount } = lane;
+    reply.simple('earlier reply');
+    const start = reply.pos;
+    lane.handOver();
+    const touched = [...batch.touched.subarray(0, batch.touchedCount)].sort();
+    const written = [...batch.written.between(batch.written.endBatch(), batch.written.ended)].map((at) => at - start);
+    const effects = { touched, wrote: batch.wrote, written };
+    const kept = reply.buf.toString('latin1', start, reply.pos);
+    reply.rewind(0);
+    batch.clear();
+    return { kept, keptCount, effects, finish: () => kept + pipelines.finish(lane) };
+  });
+}
+
+describe('lanes that run together', () => {
+  /** These keys are in shards 0 and 1 of two. */
+  const [LEFT, RIGHT] = ['b', 'a'];
+  const incr = (...keys: string[]): Command[] => keys.map((one) => ['INCR', one]);
+  const numbers = (...all: number[]): string => all.map((n) => `:${n}\r\n`).join('');
+  const run = (pipelines: Pipelines, ...all: Command[][]) =>
+    together(
+      pipelines,
+      all.map((commands) => [pipelines.server.connect(), commands]),
+    );
+
+  test('reply and journal the same as one after the other, in databases of their own', () => {
+    let kept = 0;
+    fc.assert(
+      fc.property(
+        fc.array(fc.array(command, { maxLength: 50 }), { maxLength: 5 }),
+        fc.integer({ min: 1, max: 5 }),
+        (all, shards) => {
+          const [own, single] = [0, 1].map(() => new Pipelines({ shards, settings: WITH_DEBUG }));
+          const sessionsOf = ({ server }: Pipelines) => all.map((_, db) => Object.assign(server.connect(), { db }));
+          const results = together(
+            own,
+            sessionsOf(own).map((session, i) => [session, all[i]]),
+          );
+          const expected = sessionsOf(single).map((session, i) =>
+            all[i].map((one) => single.send([one], session)).join(''),
+          );
+          expect(results.map(({ finish }) => finish())).toEqual(expected);
+          const [records, others] = [own, single].map(({ server }) => server.effects());
+          expect(records.toSorted()).toEqual(others.toSorted());
+          const digests = [own, single].map(({ server }) => server.digest(server.connect()));
+          expect(digests[0]).toBe(digests[1]);
+          const counts = [own, single].map(({ server }) => server.server.counters.sum('commandsProcessed'));
+          expect(counts[0]).toBe(counts[1]);
+          for (const { keptCount } of results) kept += keptCount;
+        },
+      ),
+    );
+    expect(kept).toBeGreaterThan(0);
+  });
+
+  test('share one hold for each shard, and keep their order', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    const release = vi.spyOn(Latch.prototype, 'release');
+    const lanes = Array.from({ length: 10 }, () => [pipelines.server.connect(), incr(RIGHT, LEFT, RIGHT)] as const);
+    release.mockClear();
+    const results = together(pipelines, lanes);
+    expect(release).toHaveBeenCalledTimes(3);
+    release.mockRestore();
+    expect(results.map(({ kept }) => kept)).toEqual(lanes.map((_, i) => numbers(i + 1, i + 1, i + 11)));
+  });
+
+  test('have only their own effects, at the offsets of their own replies', () => {
+    const reads: Command[] = [
+      ['GET', LEFT],
+      ['GET', LEFT],
+    ];
+    const results = run(new Pipelines({ shards: 2 }), [['GET', RIGHT], ...incr(LEFT, RIGHT)], reads);
+    expect(results.map(({ effects }) => effects)).toEqual([
+      { touched: [0, 1], wrote: true, written: [5, 9] },
+      { touched: [0], wrote: false, written: [] },
+    ]);
+  });
+
+  test('use the free shard while the other is busy, and then stop', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    const { access } = pipelines.server;
+    expect(new Latch(access.headers[1].i32, SHARD.latch, OTHER_THREAD, access.doorbells).tryAcquire()).toBe(true);
+    const results = run(pipelines, incr(RIGHT, LEFT), incr(LEFT, LEFT, RIGHT, LEFT));
+    expect(results.map(({ kept }) => kept)).toEqual(['', numbers(1, 2)]);
+    expect(access.latches[0].held()).toBe(false);
+  });
+
+  test('stop each at the first command that its user may not run', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    const { server } = pipelines;
+    server.run('ACL', 'SETUSER', 'left', 'on', 'nopass', `~${LEFT}`, '+@all');
+    const restricted = server.connect();
+    server.runAs(restricted, 'AUTH', 'left', 'any');
+    const commands = incr(LEFT, RIGHT, LEFT);
+    const results = together(
+      pipelines,
+      [server.session, restricted].map((session) => [session, commands]),
+    );
+    expect(results.map(({ keptCount }) => keptCount)).toEqual([3, 1]);
+    expect(results[1].finish()).toMatch(/^:2\r\n-NOPERM.*\r\n:4\r\n$/);
+  });
+
+  test('release the latch after about 64 short commands', () => {
+    const pipelines = new Pipelines();
+    const lanes = Array.from({ length: 12 }, () => [pipelines.server.connect(), increments(16)] as const);
+    const release = vi.spyOn(Latch.prototype, 'release');
+    together(pipelines, lanes);
+    expect(release).toHaveBeenCalledTimes(3);
+    release.mockRestore();
+  });
+
+  test('stop when they keep a megabyte of replies', () => {
+    const pipelines = new Pipelines();
+    pipelines.server.run('SET', 'long', 'x'.repeat(600_000));
+    const gets: Command[] = Array(4).fill(['GET', 'long']);
+    expect(run(pipelines, gets, gets).reduce((sum, { keptCount }) => sum + keptCount, 0)).toBe(2);
+  });
+
+  test('break watches, and serve a blocked client before the next command', () => {
+    const pipelines = new Pipelines();
+    const { server } = pipelines;
+    const watcher = server.connect();
+    server.runAs(watcher, 'WATCH', 'counter');
+    pipelines.send([['BLPOP', 'list', '0']], server.connect());
+    const push: Command[] = [
+      ['RPUSH', 'list', 'x'],
+      ['LLEN', 'list'],
+    ];
+    expect(run(pipelines, push, increments(2)).map(({ kept }) => kept)).toEqual([numbers(1, 0), numbers(1, 2)]);
+    server.runAs(watcher, 'MULTI');
+    expect(server.runAs(watcher, 'EXEC')).toBe('*-1\r\n');
   });
 });
