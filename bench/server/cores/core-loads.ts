@@ -113,7 +113,7 @@ export const LOADS: readonly CoreLoad[] = [
   { title: 'INCR of one key', pipeline: 128, data: () => [], draw: () => ['INCR', 'counter'], goal: LOSES_NOTHING },
 ];
 
-/** The load in which each of so many clients keeps to one hash tag. */
+/** Returns a load in which each client uses only the keys of its own hash tag. */
 export function taggedLoad(clients: number): CoreLoad {
   return {
     title: 'SET, each client on one hash tag',

@@ -5,7 +5,7 @@
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
-/** With so many pairs of keys, some are in different shards, in both orders. */
+/** Each writer has two keys. Twelve pairs make it likely that some span two shards, in either order. */
 const WRITERS = 12;
 const READERS = 12;
 const PAIRS_PER_PIPELINE = 20;
