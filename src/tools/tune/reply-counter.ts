@@ -1,6 +1,23 @@
 /** Counts RESP2 replies in a stream. Unlike the readers of src/resp it keeps no bytes, so the load costs little. */
 
-const [LF, CR, DOLLAR, STAR, MINUS, ZERO] = Buffer.from('\n\r$*-0');
+const LF = 10;
+const CR = 13;
+const DOLLAR = 36;
+const STAR = 42;
+const MINUS = 45;
+const ZERO = 48;
+const UNUSUAL = -1;
+
+/** Returns the end of a status, a number or a string at bytes[start], or UNUSUAL for anything else or a cut one. */
+function partEnd(bytes: Uint8Array, start: number, end: number): number {
+  const type = bytes[start];
+  if (type === STAR || type === MINUS) return UNUSUAL;
+  let pos = start + 1;
+  let length = 0;
+  for (; pos < end && bytes[pos] !== CR; pos++) length = (length * 10 + bytes[pos] - ZERO) | 0;
+  pos += type === DOLLAR && bytes[start + 1] !== MINUS ? length + 4 : 2;
+  return pos <= end ? pos : UNUSUAL;
+}
 
 /** The counter of one connection. Its input may be cut anywhere, and is not checked. */
 export class ReplyCounter {
@@ -25,7 +42,11 @@ export class ReplyCounter {
         pos += step;
         this.skipped -= step;
         if (this.skipped > 0) break;
-      } else if (!this.endsPart(bytes[pos++])) continue;
+      } else {
+        const next = this.type === 0 ? partEnd(bytes, pos, end) : UNUSUAL;
+        if (next !== UNUSUAL) pos = next;
+        else if (!this.endsPart(bytes[pos++])) continue;
+      }
       if (--this.owed > 0) continue;
       this.owed = 1;
       replies++;
