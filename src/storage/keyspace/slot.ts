@@ -8,6 +8,9 @@ export function isSlot(number: number): boolean {
   return number >= 0 && number < SLOTS;
 }
 
+const OPEN = 123;
+const CLOSE = 125;
+
 const CRC16 = new Uint16Array(256);
 for (let i = 0; i < 256; i++) {
   let crc = i << 8;
@@ -39,10 +42,30 @@ function crc16(bytes: Uint8Array, start: number, end: number): number {
 
 /** Returns the slot of the key bytes[start, end). */
 export function slotOf(bytes: Uint8Array, start: number, end: number): number {
-  for (let open = start; open < end; open++) {
-    if (bytes[open] !== 123) continue;
+  // Most keys have no hash tag, so one pass both computes the CRC of the whole key and looks for a tag.
+  let crc = 0;
+  let i = start;
+  for (; i + 4 <= end; i += 4) {
+    const a = bytes[i];
+    const b = bytes[i + 1];
+    const c = bytes[i + 2];
+    const d = bytes[i + 3];
+    if (a === OPEN || b === OPEN || c === OPEN || d === OPEN) return slotByTag(bytes, start, i, end);
+    crc = T3[(crc >> 8) ^ a] ^ T2[(crc & 0xff) ^ b] ^ T1[c] ^ CRC16[d];
+  }
+  for (; i < end; i++) {
+    if (bytes[i] === OPEN) return slotByTag(bytes, start, i, end);
+    crc = ((crc << 8) & 0xffff) ^ CRC16[(crc >> 8) ^ bytes[i]];
+  }
+  return crc & (SLOTS - 1);
+}
+
+/** Works like `slotOf` for a key that has no '{' before `from`. */
+function slotByTag(bytes: Uint8Array, start: number, from: number, end: number): number {
+  for (let open = from; open < end; open++) {
+    if (bytes[open] !== OPEN) continue;
     let close = open + 1;
-    while (close < end && bytes[close] !== 125) close++;
+    while (close < end && bytes[close] !== CLOSE) close++;
     // Only the first '{' counts, and only with a '}' behind a tag that is not empty.
     if (close < end && close > open + 1) return crc16(bytes, open + 1, close) & (SLOTS - 1);
     break;
