@@ -89,6 +89,9 @@ export class ArenaFullError extends Error {
   }
 }
 
+/** Thrown in place of a change while an arena `isReadOnly`. It is one object, so it costs no stack trace. */
+export const READ_ONLY_ARENA = new Error('arena: this thread may only read');
+
 const SLAB_GRANULES = 4096;
 const ALL_ORPHANS = Number.POSITIVE_INFINITY;
 /** The number of orphans that one allocation checks. Maintenance checks all. */
@@ -125,6 +128,8 @@ export class Arena {
    * (rule "half a change ends the process").
    */
   mutations = 0;
+  /** True while this thread reads beside others. Then every method that announces or makes a change throws first. */
+  isReadOnly = false;
   /** Keeps old bytes while a capture is active. Must be set before this thread changes anything during a capture. */
   captureSink: CaptureSink | null = null;
   /**
@@ -163,6 +168,7 @@ export class Arena {
    * block, if the pool is almost full. In fragmented memory a smaller `largestBytes` succeeds for longer.
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
+    this.mustBeWritable();
     if (this.ctl[CTL_SURE_PAGES] >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE) return true;
     return this.setAsideFor(bytes, largestBytes) || (this.freeOrphans() && this.setAsideFor(bytes, largestBytes));
   }
@@ -195,6 +201,7 @@ export class Arena {
 
   /** Returns a block of at least `bytes` bytes with undefined contents. Throws ArenaFullError. */
   allocate(bytes: number): number {
+    this.mustBeWritable();
     if (bytes > MAX_SMALL_BYTES) return this.allocateRun(bytes);
     const { ctl, table } = this;
     const sizeClass = CLASS_OF[(bytes + 15) >> 4];
@@ -231,6 +238,7 @@ export class Arena {
 
   /** Frees a block. Throws if `handle` is not a live block. */
   release(handle: number): void {
+    this.mustBeWritable();
     if (this.accounts !== null) this.accounts[this.account] -= this.blockBytes(handle);
     if (this.ctl[CTL_CAPTURE] !== 0) {
       const start = (handle & OFFSET_MASK) << 4;
@@ -306,6 +314,7 @@ export class Arena {
    * afterwards. Returns 0 if there is no space.
    */
   allocatePrivate(bytes: number): number {
+    this.mustBeWritable();
     if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: a private block of ${bytes} bytes`);
     const handle = this.findRun(bytes);
     if (handle === 0) return 0;
@@ -364,8 +373,14 @@ export class Arena {
     return freed;
   }
 
+  /** Throws READ_ONLY_ARENA if this thread may only read. */
+  mustBeWritable(): void {
+    if (this.isReadOnly) throw READ_ONLY_ARENA;
+  }
+
   /** Must be called before bytes of a live block change (rule "announce before changing"). */
   willChange(handle: number): void {
+    this.mustBeWritable();
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChange(handle);
   }
@@ -375,6 +390,7 @@ export class Arena {
    * of a long block.
    */
   willChangePart(handle: number, offset: number, bytes: number): void {
+    this.mustBeWritable();
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChangePart(handle, offset, bytes);
   }

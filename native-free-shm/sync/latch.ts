@@ -1,9 +1,15 @@
 /*
- * Latch: one word that protects a shard. Its holder may read and write the shard's memory. No thread blocks on it: a
- * thread tries, spins for a moment, or registers and is woken by the release. Only after `admitReaders` may a new
- * holder have to wait, for reads that have begun.
+ * Latch: one word that protects a shard. Its holder may read and write the shard's memory. While it has no holder, any
+ * number of threads may *share* it, and only read. No thread blocks on it: a thread tries, spins for a moment, or
+ * registers and is woken by the release. Only after `admitReaders` may a new holder have to wait, for reads of threads
+ * that have no number.
  *
- * Layout (Int32Array words, LATCH_WORDS per latch = one cache line; `index` is the first word, a multiple of 16):
+ * A sharer raises a flag on a cache line of its own, so sharers write nothing that another one reads:
+ *
+ *   sharer   raise the flag ──► is the word free? ── yes ──► read ──► lower the flag ──► wake the waiting set
+ *   holder   take the word ──► do all flags fall within SHARERS_LEAVE_MS? ── no ──► release the word: the latch is busy
+ *
+ * Layout (Int32Array words, LATCH_WORDS per latch; `index` is the first word, a multiple of 16):
  *
  *   word 0  bits 0..5 thread number of the holder (1..63), 0 = free | bit 8 WAITERS     all threads, by compare-exchange
  *   word 1  waiting set, threads 0..31                                                  waiters: or; releaser: exchange 0
@@ -11,7 +17,9 @@
  *   word 3  wanted: the thread with latch priority, if it wants this latch              that thread (latch-priority.ts)
  *   word 4  how often a thread gave up spinning for it, for statistics (wraps)              all threads, by add
  *   word 5  1 = threads without a latch may read the memory (reader-flags.ts)           a holder, once
- *   6..15   unused, so that two latches never share a line
+ *   word 6  bit t & 31 for each thread t that has shared it since the last holder       sharers: or; a holder: store 0
+ *   7..15   unused, to fill the cache line
+ *   16 * t  the flag of thread t: 1 while it shares the latch                           that thread
  *
  * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before
  *              it.
@@ -24,6 +32,11 @@
  * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless
  *              wake-up, never a lost one.
  * Invariant 6: the latch is not re-entrant and is never held across event loop iterations.
+ * Invariant 7: a sharer stores its flag, then loads the word, and then finds its bit in word 6. A holder takes the
+ *              word, and then loads the flags that word 6 names. So at least one of them sees the other.
+ * Invariant 8: a waiter joins the waiting set before it loads the flags, and a sharer lowers its flag before it loads
+ *              the set. So a waiter that has met a flag is woken.
+ * Invariant 9: no sharer enters while the word is taken or wanted. So sharers do not starve holders.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
  * acquirer's compare-exchange that reads it.
@@ -34,8 +47,9 @@ import type { Doorbell } from './doorbell.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { spinPause } from './spin-pause.ts';
 
-export const LATCH_WORDS = 16;
 export const MAX_THREAD = 63;
+const LINE_WORDS = 16;
+export const LATCH_WORDS = LINE_WORDS * (MAX_THREAD + 1);
 
 const HOLDER_MASK = 0x3f;
 const WAITERS = 0x100;
@@ -43,6 +57,9 @@ const WAITING = 1;
 const WANTED = 3;
 const WAITS = 4;
 const HAS_READERS = 5;
+const SHARERS = 6;
+/** Sharers that overlap never leave a latch free. So each attempt to hold it gives them this long to leave. */
+const SHARERS_LEAVE_MS = 0.02;
 /** Reads of the word between two reads of the clock: about 1 µs. */
 const SPINS_PER_STEP = 16;
 /** The number of attempts before enqueueAll rings its own doorbell, which lets the event loop run. */
@@ -58,6 +75,7 @@ export class Latch {
   private readonly doorbells: readonly Doorbell[];
   private readonly heartbeats: Heartbeats | null;
   private readonly awaitReaders: () => void;
+  private isSharing = false;
 
   /**
    * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread
@@ -83,8 +101,8 @@ export class Latch {
   }
 
   /**
-   * Tries once, with one plain read and one compare-exchange. Returns false if the latch is held, or wanted by the
-   * thread with priority.
+   * Tries once. Returns false if the latch is held, or wanted by the
+   * thread with priority, or if its sharers do not leave at once.
    */
   tryAcquire(): boolean {
     const { words, index, me } = this;
@@ -99,7 +117,28 @@ export class Latch {
    * run.
    */
   acquireSpin(maxMicros: number): boolean {
-    return this.tryAcquire() || (maxMicros > 0 && this.spin(maxMicros));
+    return this.tryAcquire() || (maxMicros > 0 && this.spin(maxMicros, false));
+  }
+
+  /** Works like `tryAcquire` for a thread that will change nothing until its `release`. */
+  tryShare(): boolean {
+    const { words, index, me } = this;
+    if (words[index] !== 0 || this.isSharing || this.wantedByOther()) return false;
+    const sharers = index + SHARERS;
+    const bit = 1 << (me & 31);
+    Atomics.store(words, index + me * LINE_WORDS, 1);
+    this.isSharing = true;
+    while (Atomics.load(words, index) === 0) {
+      if ((Atomics.load(words, sharers) & bit) !== 0) return true;
+      Atomics.or(words, sharers, bit);
+    }
+    this.stopSharing();
+    return false;
+  }
+
+  /** Works like `acquireSpin` for a sharer. */
+  shareSpin(maxMicros: number): boolean {
+    return this.tryShare() || this.spin(maxMicros, true);
   }
 
   /**
@@ -118,8 +157,9 @@ export class Latch {
         const wanted = Atomics.load(words, index + WANTED);
         if (wanted !== 0 && wanted !== me) return false;
         if (Atomics.compareExchange(words, index, 0, me) === 0) {
+          if (!this.taken()) return false;
           Atomics.and(words, setIndex, ~bit);
-          return this.taken();
+          return true;
         }
       } else {
         if ((word & HOLDER_MASK) === me) throw new Error(`latch at word ${index}: thread ${me} already holds it`);
@@ -134,14 +174,30 @@ export class Latch {
    * the process must end.
    */
   release(): void {
-    const { words, index } = this;
-    const word = Atomics.exchange(words, index, 0);
+    if (this.isSharing) return this.stopSharing();
+    const word = Atomics.exchange(this.words, this.index, 0);
     if (word !== this.me) this.releaseSlow(word);
   }
 
-  /** Returns the thread number of the holder, or 0 if the latch is free. It may change at any time. */
+  private stopSharing(): void {
+    this.isSharing = false;
+    Atomics.store(this.words, this.index + this.me * LINE_WORDS, 0);
+    this.wakeWaiting();
+  }
+
+  /** Returns the thread number of the holder or of a sharer, or 0 if the latch is free. It may change at any time. */
   holder(): number {
-    return Atomics.load(this.words, this.index) & HOLDER_MASK;
+    return Atomics.load(this.words, this.index) & HOLDER_MASK || this.findSharer();
+  }
+
+  /** Returns a thread whose flag is raised, or 0. */
+  private findSharer(): number {
+    const { words, index } = this;
+    for (let set = Atomics.load(words, index + SHARERS); set !== 0; set &= set - 1) {
+      for (let thread = 31 - Math.clz32(set & -set); thread <= MAX_THREAD; thread += 32)
+        if (thread !== 0 && Atomics.load(words, index + thread * LINE_WORDS) !== 0) return thread;
+    }
+    return 0;
   }
 
   /** Counts that this thread has to wait for the latch. */
@@ -154,9 +210,9 @@ export class Latch {
     return this.words[this.index + WAITS] >>> 0;
   }
 
-  /** Returns true if this thread holds the latch. */
+  /** Returns true if this thread holds or shares the latch. */
   held(): boolean {
-    return this.holder() === this.me;
+    return this.isSharing || (Atomics.load(this.words, this.index) & HOLDER_MASK) === this.me;
   }
 
   /** Returns true if another thread has priority for this latch. Costs one plain read. */
@@ -166,11 +222,11 @@ export class Latch {
   }
 
   /**
-   * Tells the holder whether another thread waits for the latch or wants it. Costs two plain reads; does not see
-   * threads that only spin.
+   * Tells the holder whether another thread waits for the latch or wants it. Costs two plain reads. Only a sharer
+   * also sees threads that spin.
    */
   isSought(): boolean {
-    return this.words[this.index] !== this.me || this.wantedByOther();
+    return this.words[this.index] !== (this.isSharing ? 0 : this.me) || this.wantedByOther();
   }
 
   /** Makes other threads leave the latch to this one from now on. Only latch-priority.ts calls it, with priority. */
@@ -194,13 +250,34 @@ export class Latch {
     this.words[this.index + HAS_READERS] = 1;
   }
 
-  /** Completes an acquisition. Without readers it costs one plain read of the latch's own cache line. */
-  private taken(): true {
-    if (this.words[this.index + HAS_READERS] !== 0) this.awaitReaders();
+  /**
+   * Completes an acquisition, or gives the word back and returns false. Without sharers and readers it costs two
+   * reads of the latch's own cache line.
+   */
+  private taken(): boolean {
+    const { words, index } = this;
+    if (Atomics.load(words, index + SHARERS) !== 0 && !this.outlastSharers()) return false;
+    if (words[index + HAS_READERS] !== 0) this.awaitReaders();
     return true;
   }
 
-  private spin(maxMicros: number): boolean {
+  private outlastSharers(): boolean {
+    const { words, index } = this;
+    let endMs = 0;
+    for (let spins = 1; this.findSharer() !== 0; spins++) {
+      spinPause();
+      if (spins % SPINS_PER_STEP !== 0) continue;
+      endMs ||= performance.now() + SHARERS_LEAVE_MS;
+      if (performance.now() < endMs && !this.isSharing) continue;
+      // A sharer that is still there wakes the threads that have begun to wait meanwhile.
+      if (Atomics.exchange(words, index, 0) !== this.me && this.findSharer() === 0) this.wakeWaiting();
+      return false;
+    }
+    Atomics.store(words, index + SHARERS, 0);
+    return true;
+  }
+
+  private spin(maxMicros: number, shares: boolean): boolean {
     const { words, index, me, heartbeats } = this;
     const endMs = performance.now() + maxMicros / 1000;
     for (;;) {
@@ -208,7 +285,8 @@ export class Latch {
         spinPause();
         if (Atomics.load(words, index) === 0) {
           if (this.wantedByOther()) return false;
-          if (Atomics.compareExchange(words, index, 0, me) === 0) return this.taken();
+          if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0)
+            return shares || this.taken();
         }
       }
       const holder = Atomics.load(words, index) & HOLDER_MASK;

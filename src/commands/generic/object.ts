@@ -70,6 +70,9 @@ export function objectVersion(ctx: CommandContext, args: Args, reply: ReplyWrite
   const h = ctx.findPeek(2);
   // Keys and fields count as gone from their expiry time on, before they are removed.
   const parts = ctx.ks.unexpiredParts(h, ctx.expiryMs);
+  // Only a holder of the latch may begin an era, or count a field as expired.
+  if (!versions.shards[shard].hasEra || ctx.ks.fieldExpiries.firstExpiry(ctx.db) <= ctx.nowMs)
+    ctx.ks.arena.mustBeWritable();
   reply.bulkText(`${versions.shards[shard].versionOf(hash, ctx.random32)}-${parts}`);
 }
 

@@ -20,12 +20,7 @@ function refuse(): never {
 }
 
 class ReadOnlyArena extends Arena {
-  override reserve = refuse;
-  override allocate = refuse;
-  override allocatePrivate = refuse;
-  override release = refuse;
-  override willChange = refuse;
-  override willChangePart = refuse;
+  override isReadOnly = true;
 
   /**
    * A dead thread's pin would stay for ever. None is needed, because long values are copied before the flag is lowered.

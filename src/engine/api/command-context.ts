@@ -162,6 +162,10 @@ export class CommandContext implements RecordingOperation {
   listening = 0;
   /** True if notify-keyspace-events has the letter o or c (overwrites.ts). */
   signalsOverwrites = false;
+  /** True if notify-keyspace-events has the letter m. */
+  signalsMisses = false;
+  /** It is set when a look-up meets a key or field that has expired (src/engine/dispatch/shared-reads.ts). */
+  hasMetExpiry = false;
   /** Keys that clients with CLIENT TRACKING read, or null if tracking is not possible (replay, tests). */
   reads: ReadTracking | null = null;
   /** Keys that the operation has changed, if `listening` is not 0. */
@@ -604,6 +608,7 @@ export class CommandContext implements RecordingOperation {
 
   /** Starts an effect like `effect`, for any key in a database of a held shard. */
   effectIn(ks: Keyspace, db: number, argc: number): RecordWriter {
+    ks.arena.mustBeWritable();
     this.hasExplicitEffects = true;
     return this.records.start(this, ks, db, argc);
   }

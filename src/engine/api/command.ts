@@ -4,7 +4,7 @@ import type { Args } from '../../resp/args.ts';
 import { COMMAND_CAPACITY } from '../stats/command-stats.ts';
 import type { CommandSpec, DataHandler, SessionHandler } from './command-spec.ts';
 import { HTTP_WORDS } from './session/http-request.ts';
-import { type CommandDirectory, CommandInfo } from './spec/command-info.ts';
+import { type CommandDirectory, CommandInfo, REACH } from './spec/command-info.ts';
 import { NameTable } from './spec/name-table.ts';
 import { FLAG } from './spec/spec.ts';
 
@@ -27,6 +27,8 @@ export class Command extends CommandInfo {
    */
   readonly fitsPipelineBatch: boolean;
   readonly hasSteps: boolean;
+  /** It reads the keys that it names, so it may run beside other reads: src/engine/dispatch/shared-reads.ts. */
+  readonly readsOnlyKeys: boolean;
 
   constructor(spec: CommandSpec, id: number, parent: Command | null) {
     super(spec, id, parent);
@@ -40,6 +42,9 @@ export class Command extends CommandInfo {
     this.fitsPipelineBatch =
       this.isPlain && this.oneKey && this.run !== null && this.session === null && !this.isScript;
     this.hasSteps = spec.steps !== undefined;
+    const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
+    const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;
+    this.readsOnlyKeys = isRead && hasKeys && this.isPlain && this.run !== null && !this.hasSteps;
   }
 }
 

@@ -10,6 +10,7 @@ import { COUNTER } from '../stats/server-counters.ts';
 
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
+const LATCH_HOLDS = COUNTER.latchHolds;
 
 export interface CommandLatchDeps {
   ctx: CommandContext;
@@ -18,6 +19,7 @@ export interface CommandLatchDeps {
   latchPriority: LatchPriority;
   /** This thread's doorbell. */
   doorbell: Doorbell;
+  uptimeMs: () => number;
 }
 
 /** Takes and releases the latches that `ctx.held` names at the time of the call, so that must not change in between. */
@@ -29,29 +31,43 @@ export class CommandLatches {
   private readonly ctx: CommandContext;
   private readonly doorbell: Doorbell;
   private readonly wanted: Latch[];
+  private readonly uptimeMs: () => number;
 
   constructor(deps: CommandLatchDeps) {
     this.ctx = deps.ctx;
     this.latches = deps.latches;
     this.latchPriority = deps.latchPriority;
     this.doorbell = deps.doorbell;
+    this.uptimeMs = deps.uptimeMs;
     this.wanted = deps.latches.slice();
   }
 
-  /** Takes the latches, and spins briefly for each busy one. Returns false if one stayed busy; then none is held. */
-  acquire(): boolean {
+  /**
+   * Takes the latches, or with `shares` joins their readers. Spins briefly for each busy one. Returns false if one
+   * stayed busy; then none is held.
+   */
+  acquire(shares = false): boolean {
     const { ctx, latches } = this;
     for (let i = 0; i < ctx.heldCount; i++) {
       const latch = latches[ctx.held[i]];
-      if (latch.tryAcquire()) continue;
-      ctx.counters[COUNTER.latchCollisions]++;
-      if (latch.acquireSpin(SPIN_MICROS)) continue;
-      ctx.counters[COUNTER.latchWaits]++;
-      latch.countWait();
+      if ((shares ? latch.tryShare() : latch.tryAcquire()) || this.spin(latch, shares)) continue;
       while (--i >= 0) latches[ctx.held[i]].release();
       return false;
     }
+    ctx.counters[LATCH_HOLDS]++;
     return true;
+  }
+
+  private spin(latch: Latch, shares: boolean): boolean {
+    const { counters } = this.ctx;
+    counters[COUNTER.latchCollisions]++;
+    const beganMs = this.uptimeMs();
+    const isTaken = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS);
+    counters[COUNTER.latchSpinMs] += this.uptimeMs() - beganMs;
+    if (isTaken) return true;
+    counters[COUNTER.latchWaits]++;
+    latch.countWait();
+    return false;
   }
 
   /**
@@ -67,6 +83,7 @@ export class CommandLatches {
     }
     if (!enqueueAll(wanted, ctx.heldCount, this.doorbell)) return false;
     if (priority) this.leavePriority();
+    ctx.counters[LATCH_HOLDS]++;
     return true;
   }
 

@@ -231,7 +231,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     reply: deps.reply,
     latchPriority: access.latchPriority,
     counters: deps.counters,
-    ownerOf: access.owners.ofShard,
+    owners: access.owners,
   });
   return {
     ctx,

@@ -16,6 +16,7 @@ import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
+import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
 import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { Placement } from '../api/session/placement.ts';
@@ -78,8 +79,8 @@ const QUEUE_FULL = 'OOM there is no room for another queued command';
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
-/** With maxmemory, a batch of a pipeline runs only if this much more would fit. */
-const BATCH_BYTES = 32 * 1024;
+/** With maxmemory, a hold begins only if this much more would fit. */
+const HOLD_BYTES = 64 * 1024;
 
 export interface DispatcherDeps {
   server: ServerContext;
@@ -98,8 +99,8 @@ export interface DispatcherDeps {
   readyKeys: ReadyKeys;
   /** The stream of changes, whose readers are woken after a batch. */
   stream: Pick<StreamLog, 'wakeFeeders'>;
-  /** The worker that owns each shard. It changes at run time. */
-  ownerOf: Int32Array;
+  /** It changes at run time. */
+  owners: Pick<ShardOwners, 'ofShard' | 'inService'>;
 }
 
 /** Checks, routes and runs the commands of one worker's clients, and parks those that cannot run yet. */
@@ -153,7 +154,7 @@ export class Dispatcher {
     this.blocked = deps.blocked;
     this.readyKeys = deps.readyKeys;
     this.stream = deps.stream;
-    this.ownerOf = deps.ownerOf;
+    this.ownerOf = deps.owners.ofShard;
     const transactions = (this.transactions = new Transactions(deps));
     const { atomicBatch, modes } = transactions;
     const scripts = (this.scripts = new Scripts({ ...deps, atomicBatch, modes, runtime: server.scripting }));
@@ -330,9 +331,9 @@ export class Dispatcher {
     this.generation = bits & GENERATION_BITS;
   }
 
-  /** Returns true if a pipeline batch may run on this shard now (PipelineHost). */
-  admitsBatch(shard: number): boolean {
-    return !this.isForwarded(shard) && !this.pushes.log.anyMonitor && this.evictor.hasCapacity(BATCH_BYTES);
+  /** See PipelineHost. */
+  admitsHold(): boolean {
+    return !this.pushes.log.anyMonitor && this.evictor.hasCapacity(HOLD_BYTES);
   }
 
   /** Counts commands of one shard, for INFO and for the routing of connections. */
@@ -349,7 +350,8 @@ export class Dispatcher {
     if (heldCount === 1) this.countUse(session, held[0], 1);
   }
 
-  private isForwarded(shard: number): boolean {
+  /** See PipelineHost. */
+  isForwarded(shard: number): boolean {
     return this.ringMode && this.placement === null && this.ownerOf[shard] !== this.transport.worker;
   }
 

@@ -4,8 +4,8 @@
  *   execute ──► latches ──► is the state still the one that the gate saw? ──► runCommand ──► publish ──► release
  *                                                      reserve memory, run the handler, signal keys, stage effects
  *
- * Every data command goes through `runCommand`: also those of pipelines (pipeline-batch.ts), of EXEC and scripts
- * (atomic-batch.ts), and of blocked clients (ready-keys.ts).
+ * A read first tries to share its latches (shared-reads.ts). Every other data command goes through `runCommand`: also
+ * those of pipelines (hold.ts), of EXEC and scripts (atomic-batch.ts), and of blocked clients (ready-keys.ts).
  *
  * Invariant 1: `execute` returns with no latch held, also after an error of the handler.
  * Invariant 2: if a handler fails after its first change, the shard is unusable and the process ends
@@ -28,7 +28,7 @@ import { CommandError } from '../api/command-error.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
 import type { LargeValues } from '../api/large-values.ts';
 import { KeyVersions } from '../api/records/key-versions.ts';
-import { BUSY, DONE, GATE, type Verdict } from '../api/session/verdict.ts';
+import { BUSY, DONE, GATE, RUN, type Verdict } from '../api/session/verdict.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
@@ -41,6 +41,7 @@ import { recordWaits } from './replies/durability-waits.ts';
 import { ShownKeys } from './replies/shown-keys.ts';
 import { ShardRouter } from './shard-router.ts';
 import { ShardTime } from './shard-time.ts';
+import { SharedReads } from './shared-reads.ts';
 import { KeyLocks } from './waiting/key-locks.ts';
 
 // A constant of this module is an immediate in compiled code, but a field of an imported object is not.
@@ -82,7 +83,6 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   awaitJournal: (positions?: readonly number[]) => void;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
-  uptimeMs: () => number;
   /** Makes this thread maintain the shards that are ahead of the clock, and then wakes it. */
   awaitShardTime?: () => void;
   /** Ends the process; never returns. */
@@ -97,6 +97,8 @@ export class Executor {
   readonly latching: CommandLatches;
   readonly locks: KeyLocks;
   readonly batch: BatchEffects;
+  readonly shown: ShownKeys;
+  readonly sharedReads: SharedReads;
   readonly large: LargeValues;
   readonly versioned: VersionedCommands;
   readonly awaitJournal: (positions?: readonly number[]) => void;
@@ -113,7 +115,6 @@ export class Executor {
   readonly memory: MemoryBudget;
   private readonly awaitShardTime: (() => void) | undefined;
   private readonly journals: readonly Journal[];
-  private readonly shown: ShownKeys;
   private readonly huge: HugeWrites;
   private readonly headers: readonly ShardHeader[];
   private readonly stateWords: Int32Array;
@@ -135,6 +136,7 @@ export class Executor {
     this.shown = new ShownKeys(ctx, deps.journals, this.router, this.batch);
     ctx.versions = new KeyVersions(ctx, deps.versions, deps.process);
     this.versioned = new VersionedCommands(this, ctx.versions);
+    this.sharedReads = new SharedReads(this);
     this.memory = deps.memory;
     this.usage = ctx.ks.usage;
     this.large = ctx.large;
@@ -154,16 +156,18 @@ export class Executor {
 
   /** Runs a routed data command. Returns DONE, BUSY or GATE. */
   execute(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
-    const { ctx, latching } = this;
-    if (command.isWrite) {
+    const { latching } = this;
+    if (command.readsOnlyKeys && this.sharedReads.isAllowed) {
+      const verdict = latching.acquire(true) ? this.sharedReads.runHeld(command, args, reply, db, noTouch) : BUSY;
+      if (verdict !== RUN) return verdict;
+    } else if (command.isWrite) {
       if (this.journalLags()) return BUSY;
       if (this.hasLargeValues(command, args)) {
         if (!latching.acquire()) return BUSY;
         if (!this.copyLargeValues(command, args, db)) return GATE;
       }
     }
-    const isFree = ctx.heldCount === 1 && latching.latches[ctx.held[0]].tryAcquire();
-    return isFree || latching.acquire() ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
+    return latching.acquire() ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
   }
 
   /**
@@ -180,7 +184,10 @@ export class Executor {
     priority: boolean,
   ): Verdict {
     const { latching } = this;
-    if (command.isWrite) {
+    if (command.readsOnlyKeys && this.sharedReads.isAllowed && !priority && latching.acquire(true)) {
+      const verdict = this.sharedReads.runHeld(command, args, reply, db, noTouch);
+      if (verdict !== RUN) return verdict;
+    } else if (command.isWrite) {
       if (this.journalLags()) {
         if (priority) latching.leavePriority();
         this.awaitSinks();
@@ -204,9 +211,8 @@ export class Executor {
       return BUSY;
     }
     ctx.begin(args, reply, db, now, noTouch);
-    if (ctx.rules !== null) this.touchRuled(command, args);
-    else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
-    if ((ctx.listening & OBSTACLES) !== 0) {
+    this.touchHeld(command, args);
+    if (this.hasObstacles) {
       if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
       if (this.locks.stopCommand(command, args)) {
         this.latching.release();
@@ -229,6 +235,13 @@ export class Executor {
    */
   touch(shard: number): void {
     this.batch.touch(shard, this.shown.atStart(shard));
+  }
+
+  /** Works like `touch` for all shards of a command. */
+  touchHeld(command: Command, args: Args): void {
+    const { ctx } = this;
+    if (ctx.rules !== null) this.touchRuled(command, args);
+    else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
   }
 
   /**
@@ -351,7 +364,8 @@ export class Executor {
     this.fail(error);
   }
 
-  private answerFailure(error: unknown, reply: ReplyWriter, start: number, command: Command): void {
+  /** Replaces the reply from `start` on by the error that the handler has thrown. */
+  answerFailure(error: unknown, reply: ReplyWriter, start: number, command: Command): void {
     reply.rewind(start);
     if (error instanceof CommandError) error.writeTo(reply);
     else reply.error(exceptionError(command.fullName, error));
@@ -402,7 +416,7 @@ export class Executor {
    * Lets the durability rule of each key decide whether the reply waits for a sync (rule "durable before visible",
    * rule "durability by key").
    */
-  private touchRuled(command: Command, args: Args): void {
+  touchRuled(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
     for (let i = 0; i < ctx.heldCount; i++) batch.mark(ctx.held[i], this.shown.atStart(ctx.held[i]));
     const keys = router.keysOf(command, args);
@@ -526,6 +540,20 @@ export class Executor {
 
   isStateUnchanged(): boolean {
     return this.stateWords[PROCESS.state] === this.gateBits;
+  }
+
+  /** True if commands may have to wait for blocked clients or locked keys in a held shard. It follows `ctx.begin`. */
+  get hasObstacles(): boolean {
+    return (this.ctx.listening & OBSTACLES) !== 0;
+  }
+
+  /**
+   * Returns true if the time and the interest of a held shard are still those of `ctx.begin`. Serving blocked clients
+   * can change both.
+   */
+  isShardUnchanged(shard: number): boolean {
+    const { nowMs, listening, headerWords } = this.ctx;
+    return this.f64s[shard][NEWEST_MS] === nowMs && (headerWords[shard][SHARD.interest] & ~listening) === 0;
   }
 
   /**

@@ -230,6 +230,7 @@ export class Connection implements Peer, OutputOwner {
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
+    const { pipelineBatch } = dispatcher;
     const { ctx } = thread.executor;
     const open = session.server.users.isOpen;
     const { isAnonymous } = this;
@@ -255,7 +256,7 @@ export class Connection implements Peer, OutputOwner {
           untilClock = COMMANDS_PER_CLOCK;
         }
         const replyAt = reply.pos;
-        const ran = i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, stopAt) : 0;
+        const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, stopAt) : 0;
         if (ran > 1) i += ran - 1;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];
@@ -279,7 +280,7 @@ export class Connection implements Peer, OutputOwner {
           return end;
         }
         if (reply.pos > stopAt) {
-          recordReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : dispatcher.pipelineBatch.lastReplyAt));
+          recordReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : pipelineBatch.hold.lastReplyAt));
           if (reply.pos > endsAt) {
             this.hasBacklog = pos < end;
             return pos;

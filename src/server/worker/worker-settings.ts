@@ -42,6 +42,7 @@ export function copySettings(worker: WorkerThread): void {
   const eventBits = eventBitsOf(settings.text('notify-keyspace-events'));
   pushes.changes.eventBits = eventBits;
   executor.ctx.signalNewKeys((eventBits & EVENT_CLASS.newKey) !== 0);
+  executor.ctx.signalsMisses = (eventBits & EVENT_CLASS.miss) !== 0;
   executor.ctx.signalsOverwrites = (eventBits & (EVENT_CLASS.overwritten | EVENT_CLASS.typeChanged)) !== 0;
   pushes.reads.maxKeys = settings.number('tracking-table-max-keys');
   if (eventBits !== 0) worker.markAllChanges();

@@ -79,6 +79,11 @@ export class ShardVersions {
     return `${words[ERA].toString(36)}-${words[FIRST_COUNTER + (hash & (COUNTERS - 1))]}`;
   }
 
+  /** False until `versionOf` has drawn the era. */
+  get hasEra(): boolean {
+    return this.words[ERA] !== 0;
+  }
+
   /** The epoch of the newest snapshot so far. */
   get lastEpoch(): number {
     return this.words[LAST_EPOCH];

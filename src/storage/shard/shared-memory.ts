@@ -24,6 +24,7 @@ import {
 import { SNAPSHOT_GAUGE_WORDS } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../../native-free-shm/sync/heartbeats.ts';
+import { LATCH_WORDS } from '../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/sync/latch-priority.ts';
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
@@ -200,8 +201,6 @@ export const NOTIFY = { keyspaceEvents: 8, stream: 64, localWrites: 128 } as con
 
 /** Int32 words of a shard header. */
 export const SHARD = {
-  /** The latch, see native-free-shm/sync/latch.ts: 16 words, a cache line. */
-  latch: 0,
   /**
    * It is 1 if an operation failed after its first change (rule "half a change ends the process"). Its latch stays
    * taken.
@@ -214,8 +213,10 @@ export const SHARD = {
    * latch.
    */
   settlers: 49,
+  /** The latch, see native-free-shm/sync/latch.ts. */
+  latch: 128,
 } as const;
-const SHARD_INT_WORDS = 256;
+const SHARD_INT_WORDS = SHARD.latch + LATCH_WORDS;
 /** Float64 words of a shard header, after the Int32 words. */
 export const SHARD_F64 = {
   /** The newest time of any operation, unix ms (rule "time per shard"). */

@@ -16,11 +16,13 @@ const ROUND_MS = 10_000;
 const MAX_STEPS = 3_000_000;
 
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
-const RUNS = 'src/engine/dispatch/pipeline-batch.ts';
+const RUNS = 'src/engine/dispatch/hold.ts';
+const LATCH = 'native-free-shm/sync/latch.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
 const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
 /** Where a unit releases its latches, and where its handler is about to begin. */
 const RELEASE = '    this.latching.release();\n    if (this.large.active)';
+const RELEASE_OF_RUN = 'for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();';
 const BEGIN = 'const start = reply.pos;\n    this.runCommand(command, args, reply);';
 
 /** Delays each lookup, so that its result is used later. */
@@ -31,35 +33,35 @@ const SLOW_LOOKUP: Plant = {
 };
 const NO_RELEASE_AT_END: Plant[] = [
   { file: EXECUTOR, text: RELEASE, replacement: '    if (this.large.active)' },
-  { file: RUNS, text: '    latch.release();', replacement: '' },
+  { file: RUNS, text: RELEASE_OF_RUN, replacement: '' },
 ];
 const LATCH_NOT_TAKEN: Plant[] = [
   SLOW_LOOKUP,
-  { file: EXECUTOR, text: 'return isFree || latching.acquire() ?', replacement: 'return true ?' },
-  { file: EXECUTOR, text: 'latching.latches[ctx.held[0]].tryAcquire()', replacement: 'false' },
-  { file: RUNS, text: 'if (!executor.latching.latches[shard].tryAcquire()) return false;', replacement: '' },
+  { file: EXECUTOR, text: 'return latching.acquire() ?', replacement: 'return true ?' },
+  { file: RUNS, text: '!executor.latching.acquire(isShared) || ', replacement: '' },
   ...NO_RELEASE_AT_END,
 ];
 const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,
   ...NO_RELEASE_AT_END,
   { file: EXECUTOR, text: BEGIN, replacement: `this.latching.release(); ${BEGIN}` },
-  {
-    file: RUNS,
-    text: 'const latch = executor.latching.latches[shard];',
-    replacement: 'const latch = executor.latching.latches[shard]; latch.release();',
-  },
+  { file: RUNS, text: 'let continues = true;', replacement: `let continues = true; ${RELEASE_OF_RUN}` },
 ];
 /** A run releases the latch after its first command and continues. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
+  { file: RUNS, text: RELEASE_OF_RUN, replacement: `if (i === from) ${RELEASE_OF_RUN}` },
   {
     file: RUNS,
-    text: 'commandStats.called(command.id, 0, false);',
-    replacement: 'if (i === from + 1) latch.release();',
+    text: 'this.lastReplyAt = start;',
+    replacement: `this.lastReplyAt = start; if (i === from + 1) ${RELEASE_OF_RUN}`,
   },
-  { file: RUNS, text: '!latch.isSought() &&', replacement: '' },
-  { file: RUNS, text: '    latch.release();', replacement: 'if (i === from) latch.release();' },
+  { file: RUNS, text: '!this.latches[args.keyShard].isSought() &&', replacement: '' },
+];
+/** A write does not wait for the reads that share its latches. */
+const SHARERS_IGNORED: Plant[] = [
+  SLOW_LOOKUP,
+  { file: LATCH, text: '!== 0 && !this.outlastSharers()) return false;', replacement: '=== 0.5) return false;' },
 ];
 /** The owner delays forwarded commands but keeps their order. */
 const SLOW_OWNER: Plant = {
@@ -159,6 +161,7 @@ const FAULTS: [string, string, Plant[], Hunt][] = [
   ['a run of commands that loses its latch', 'counters', RUN_WITHOUT_LATCH, COUNTERS],
   ['a latch that is released before the change ends', 'counters', RELEASED_TOO_EARLY, COUNTERS],
   ['a latch that is released before the change ends', 'groups of keys', RELEASED_TOO_EARLY, GROUPS],
+  ['a write beside a read', 'groups of keys', SHARERS_IGNORED, GROUPS],
   ['a forwarded command that gets its reply before it runs', 'single keys', ANSWERED_TOO_EARLY, FORWARDED],
 ];
 

@@ -24,7 +24,8 @@ const MAX_NAME_BYTES = 64 * 1024;
 
 /** Returns true if the running operation may remove entry `h`, or fields of it, because they have expired. */
 function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
-  if (!ctx.leads(ks.shard)) return false;
+  ctx.hasMetExpiry = true;
+  if (!ctx.leads(ks.shard) || ks.arena.isReadOnly) return false;
   // Commands that write have waited for the journal at the gate, and need the key removed.
   if (ctx.writes) return true;
   if (ctx.process !== null && (ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;

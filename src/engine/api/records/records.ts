@@ -146,6 +146,7 @@ export class Records {
  */
 export interface RecordingOperation extends Operation {
   readonly records: Records;
+  hasMetExpiry: boolean;
   recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter;
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void;
 }

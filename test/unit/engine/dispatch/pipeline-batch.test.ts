@@ -3,13 +3,13 @@
  * between.
  */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import type { Journal } from '../../../../src/storage/journal/journal.ts';
-import { NOTIFY, PROCESS, SHARD, STATE, STATE_GENERATION } from '../../../../src/storage/shard/shared-memory.ts';
+import { PROCESS, SHARD, STATE, STATE_GENERATION } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-process.ts';
 
 type Command = readonly string[];
@@ -32,6 +32,7 @@ class Pipelines {
   send(commands: readonly Command[], session: Session = this.server.session, stopAt = WIDE, untimed = 1000): string {
     const { dispatcher, executor, reply } = this.server.parts();
     this.server.timing.countdown.fill(untimed);
+    executor.clockMs = this.server.nowMs;
     const words = (command: Command) =>
       `*${command.length}\r\n${command.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`).join('')}`;
     const input = Buffer.from(commands.map(words).join(''));
@@ -77,15 +78,92 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   ),
 );
 
+const read = fc.tuple(fc.constantFrom('GET', 'STRLEN', 'PTTL', 'LLEN', 'HLEN'), key);
+const commandRun = fc.oneof(fc.array(command, { maxLength: 40 }), fc.array(read, { maxLength: 40, size: 'max' }));
+
+/** These keys are in shards 0 and 1 of two. */
+const [LEFT, RIGHT] = ['b', 'a'];
+const zigzag = (name: string, count: number): Command[] =>
+  Array.from({ length: count }, (_, i) => [name, i % 2 === 0 ? LEFT : RIGHT]);
+
+/** Sends a pipeline, and returns how its latches were acquired: 's' for each shared one, 'x' for the others. */
+function acquisitions(pipelines: Pipelines, commands: readonly Command[]): string {
+  let seen = '';
+  const { latching } = pipelines.server.parts().executor;
+  const acquire = latching.acquire.bind(latching);
+  latching.acquire = (shares) => {
+    seen += ` ${(shares ? 's' : 'x').repeat(pipelines.server.parts().executor.ctx.heldCount)}`;
+    return acquire(shares);
+  };
+  pipelines.send(commands);
+  latching.acquire = acquire;
+  return seen.trim();
+}
+
+describe('a hold', () => {
+  test('has all shards of its commands, and shares them if enough reads come first', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    expect(acquisitions(pipelines, zigzag('INCR', 64))).toBe('xx xx');
+    expect(acquisitions(pipelines, zigzag('GET', 64))).toBe('ss ss');
+    expect(acquisitions(pipelines, [...zigzag('GET', 8), ...zigzag('INCR', 2)])).toBe('ss xx');
+    expect(acquisitions(pipelines, [...zigzag('GET', 7), ...zigzag('INCR', 2)])).toBe('xx');
+  });
+
+  test('writes one shard at a time among many workers, whose reads still share all', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    vi.spyOn(pipelines.server.access.owners, 'inService', 'get').mockReturnValue(3);
+    expect(acquisitions(pipelines, zigzag('INCR', 4))).toBe('x x x x');
+    expect(acquisitions(pipelines, zigzag('GET', 4))).toBe('ss');
+  });
+
+  test('goes on with latches of its own from a key that has expired', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    pipelines.server.run('SET', RIGHT, 'x', 'PX', '1');
+    pipelines.server.nowMs += 2;
+    expect(acquisitions(pipelines, zigzag('GET', 6))).toBe('ss xx');
+    expect(pipelines.server.run('DBSIZE')).toBe(':0\r\n');
+  });
+
+  test('breaks watches, and serves a client that is blocked on two shards before the next command', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    const { server } = pipelines;
+    const watcher = server.connect();
+    server.runAs(watcher, 'WATCH', LEFT);
+    pipelines.send([['BLMOVE', `{${LEFT}}from`, `{${RIGHT}}to`, 'LEFT', 'LEFT', '0']], server.connect());
+    const replies = pipelines.send([
+      ['INCR', LEFT],
+      ['RPUSH', `{${LEFT}}from`, 'x'],
+      ['LLEN', `{${LEFT}}from`],
+      ['LLEN', `{${RIGHT}}to`],
+    ]);
+    expect(replies).toBe(':1\r\n:1\r\n:0\r\n:1\r\n');
+    expect(pipelines.takeRan()[0]).toBeGreaterThan(1);
+    server.runAs(watcher, 'MULTI');
+    expect(server.runAs(watcher, 'EXEC')).toBe('*-1\r\n');
+  });
+
+  test('ends at the first command that its user may not run', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    const { server } = pipelines;
+    server.run('ACL', 'SETUSER', 'left', 'on', 'nopass', `~${LEFT}`, '+@all');
+    const restricted = server.connect();
+    server.runAs(restricted, 'AUTH', 'left', 'any');
+    expect(pipelines.send(zigzag('INCR', 3), restricted)).toMatch(/^:1\r\n-NOPERM.*\r\n:2\r\n$/);
+  });
+});
+
 describe('commands under one latch', () => {
   test('reply and journal the same as when run one by one', () => {
     let together = 0;
     fc.assert(
-      fc.property(fc.array(command, { maxLength: 60 }), (commands) => {
-        const pipelines = new Pipelines({ shards: 2, settings: WITH_DEBUG });
-        const single = new Pipelines({ shards: 2, settings: WITH_DEBUG });
-        const replies = pipelines.send(commands);
-        expect(replies).toBe(commands.map((one) => single.send([one])).join(''));
+      fc.property(fc.array(commandRun, { maxLength: 12 }), fc.integer({ min: 1, max: 5 }), (runs, shards) => {
+        const pipelines = new Pipelines({ shards, settings: WITH_DEBUG });
+        const single = new Pipelines({ shards, settings: WITH_DEBUG });
+        for (const commands of runs) {
+          const replies = pipelines.send(commands);
+          expect(replies).toBe(commands.map((one) => single.send([one])).join(''));
+          for (const { server } of [pipelines, single]) server.nowMs += 2;
+        }
         expect(pipelines.server.effects()).toEqual(single.server.effects());
         const [own, others] = [pipelines.server, single.server].map(({ server }) => server);
         for (const name of ['commandsProcessed', 'changes', 'keyspaceHits', 'keyspaceMisses'] as const)
@@ -241,13 +319,6 @@ describe('commands under one latch', () => {
     ['of a transaction', ({ server }) => server.run('MULTI')],
     ['without replies', ({ server }) => server.run('CLIENT', 'REPLY', 'OFF')],
     ['of a client that tracks', ({ server }) => server.run('CLIENT', 'TRACKING', 'ON', 'BCAST')],
-    ['while somebody watches a key', ({ server }) => server.runAs(server.connect(), 'WATCH', 'other')],
-    [
-      'while events are wanted',
-      ({ server }) => {
-        server.access.process[PROCESS.notify] = NOTIFY.keyspaceEvents;
-      },
-    ],
     [
       'while the journal cannot follow',
       ({ server }) => {

@@ -28,6 +28,8 @@ export interface LatchJob {
   style: 'blocking' | 'events';
   /** Latches of one round: all, one at random, or a random set. */
   pick: 'all' | 'one' | 'some';
+  /** The share of the rounds that try to share their latches, and then only check the numbers. */
+  reads: number;
   /** Failures before it requests priority; Infinity = never. */
   failuresBeforePriority: number;
   spinMicros: number;
@@ -40,6 +42,7 @@ export interface LatchReport {
   rounds: number;
   /** Rounds × latches of the round, per latch. */
   perLatch: number[];
+  sharedRounds: number;
   sleeps: number;
   turns: number;
   longestWaitMs: number;
@@ -62,6 +65,7 @@ const data = new Int32Array(job.dataMemory);
 const report: LatchReport = {
   rounds: 0,
   perLatch: latches.map(() => 0),
+  sharedRounds: 0,
   sleeps: 0,
   turns: 0,
   longestWaitMs: 0,
@@ -70,6 +74,7 @@ const report: LatchReport = {
 const chosen: Latch[] = [];
 const chosenIndexes: number[] = [];
 let failures = 0;
+let isShared = false;
 let waitingSinceMs = 0;
 
 function choose(): void {
@@ -86,6 +91,8 @@ function choose(): void {
 
 /** Returns true if all chosen latches are held. Otherwise none is held, and the thread will be woken. */
 function acquire(): boolean {
+  isShared = failures === 0 && Math.random() < job.reads && shareAll();
+  if (isShared) return true;
   if (failures === 0 && acquireAllOrBusy(chosen, chosen.length, job.spinMicros) === -1) return true;
   failures++;
   if (failures > job.failuresBeforePriority) {
@@ -100,8 +107,26 @@ function acquire(): boolean {
   return true;
 }
 
+function shareAll(): boolean {
+  const busy = chosen.findIndex((latch) => !latch.shareSpin(job.spinMicros));
+  releaseAll(chosen, Math.max(busy, 0));
+  return busy < 0;
+}
+
+function read(index: number): void {
+  const before = data[index * DATA_WORDS];
+  for (let n = 0; n < job.holdSpins; n++) Atomics.pause();
+  if (data.subarray(index * DATA_WORDS, (index + 1) * DATA_WORDS).some((word) => word !== before))
+    throw new Error(`latch ${index} has a holder beside a sharer`);
+  report.sharedRounds++;
+}
+
 function useAndRelease(): void {
   for (const index of chosenIndexes) {
+    if (isShared) {
+      read(index);
+      continue;
+    }
     const base = index * DATA_WORDS;
     const before = data[base];
     for (let w = 0; w < DATA_WORDS; w++) {

@@ -8,7 +8,9 @@ import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts
 
 const DATA_WORDS = 16;
 
-type Thread = Partial<Pick<LatchJob, 'style' | 'pick' | 'failuresBeforePriority' | 'spinMicros' | 'holdSpins'>>;
+type Thread = Partial<
+  Pick<LatchJob, 'style' | 'pick' | 'reads' | 'failuresBeforePriority' | 'spinMicros' | 'holdSpins'>
+>;
 
 async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]> {
   const words = (n: number) => new SharedArrayBuffer(n * 4);
@@ -30,6 +32,7 @@ async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]
     (thread, i): LatchJob => ({
       style: 'blocking',
       pick: 'one',
+      reads: 0,
       failuresBeforePriority: Number.POSITIVE_INFINITY,
       spinMicros: 0,
       holdSpins: 0,
@@ -85,5 +88,19 @@ test('an operation that needs all latches succeeds while other threads keep them
   const reports = await run(4, [busy, busy, busy, { pick: 'all', failuresBeforePriority: 3, holdSpins: 1 }]);
   // Expected failures: failuresBeforePriority, one per other thread that requests priority (none here), one per
   // overtaking thread and latch.
+  expect(reports[3].maxFailures).toBeLessThan(100);
+});
+
+test('sharers see no change, and a holder among them loses no wake-up and does not starve', {
+  timeout: stressTimeout(1),
+}, async () => {
+  const reader: Thread = { pick: 'some', reads: 1, spinMicros: 20, failuresBeforePriority: 3 };
+  const reports = await run(2, [
+    { ...reader, holdSpins: 2000 },
+    { ...reader, holdSpins: 5, style: 'events' },
+    { ...reader, reads: 0.5 },
+    { pick: 'all', failuresBeforePriority: 3 },
+  ]);
+  expect(reports.map(({ sharedRounds }) => sharedRounds > 0)).toEqual([true, true, true, false]);
   expect(reports[3].maxFailures).toBeLessThan(100);
 });

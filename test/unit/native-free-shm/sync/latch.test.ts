@@ -79,6 +79,46 @@ describe('one latch', () => {
   });
 });
 
+describe('sharers', () => {
+  const numbers = [1, 2, 33, 32];
+
+  test('are there together, and keep a holder out until the last has left', () => {
+    const fleet = new Fleet(numbers, 1);
+    const [holder, ...sharers] = fleet.latches.map(([latch]) => latch);
+    for (const sharer of sharers) expect([sharer.tryShare(), sharer.held()]).toEqual([true, true]);
+    for (const sharer of sharers) {
+      expect(numbers.slice(numbers.indexOf(sharer.me))).toContain(holder.holder());
+      expect([holder.tryAcquire(), holder.enqueue(), holder.held()]).toEqual([false, false, false]);
+      expect(fleet.doorbells[holder.me].waitSync(0)).toBe(false);
+      sharer.release();
+      expect(fleet.doorbells[holder.me].waitSync(0)).toBe(true);
+    }
+    expect([holder.holder(), holder.enqueue()]).toEqual([0, true]);
+  });
+
+  test('stay out while the latch is held or wanted, and see that it is wanted', () => {
+    const [holder, early, late] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
+    expect([holder.tryAcquire(), early.shareSpin(10), early.held()]).toEqual([true, false, false]);
+    holder.release();
+    expect([early.tryShare(), early.isSought()]).toEqual([true, false]);
+    holder.want();
+    expect([early.isSought(), late.shareSpin(10)]).toEqual([true, false]);
+    early.release();
+    expect(holder.tryAcquire()).toBe(true);
+  });
+
+  test('are seen again by a holder after an earlier one has forgotten them', () => {
+    const [holder, sharer] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
+    for (let round = 0; round < 2; round++) {
+      expect([sharer.tryShare(), sharer.tryShare(), sharer.tryAcquire()]).toEqual([true, false, false]);
+      expect(holder.tryAcquire()).toBe(false);
+      sharer.release();
+      expect(holder.tryAcquire()).toBe(true);
+      holder.release();
+    }
+  });
+});
+
 interface Step {
   do: 'try' | 'enqueue' | 'release' | 'bell' | 'request' | 'want' | 'end';
   t: number;
