@@ -17,9 +17,11 @@
  *   word 3  wanted: the thread with latch priority, if it wants this latch              that thread (latch-priority.ts)
  *   word 4  how often a thread gave up spinning for it, for statistics (wraps)              all threads, by add
  *   word 5  1 = threads without a latch may read the memory (reader-flags.ts)           a holder, once
- *   word 6  bit t & 31 for each thread t that has shared it since the last holder       sharers: or; a holder: store 0
- *   7..15   unused, to fill the cache line
- *   16 * t  the flag of thread t: 1 while it shares the latch                           that thread
+ *   word 6  threads 0..31 that have shared it since the last holder                     sharers: or; a holder: store 0
+ *   word 7  the same for threads 32..63
+ *   word 8  1 = closed: threads that would share it take it instead                     holders
+ *   9..15   unused, to fill the cache line
+ *   16 * t  the flag of thread t: 0, or a new number each time that it shares           that thread
  *
  * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before
  *              it.
@@ -32,11 +34,13 @@
  * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless
  *              wake-up, never a lost one.
  * Invariant 6: the latch is not re-entrant and is never held across event loop iterations.
- * Invariant 7: a sharer stores its flag, then loads the word, and then finds its bit in word 6. A holder takes the
- *              word, and then loads the flags that word 6 names. So at least one of them sees the other.
+ * Invariant 7: a sharer stores its flag, then loads the word, and then finds its bit, which only it sets. A holder
+ *              takes the word, and then loads the flags that the bits name. So at least one of them sees the other.
  * Invariant 8: a waiter joins the waiting set before it loads the flags, and a sharer lowers its flag before it loads
  *              the set. So a waiter that has met a flag is woken.
- * Invariant 9: no sharer enters while the word is taken or wanted. So sharers do not starve holders.
+ * Invariant 9: slow sharers that overlap starve no holder. None enters while the latch is wanted, which is enough for
+ *              those that can get priority. Any other attempt that fails for sharers *closes* the latch, until such an
+ *              attempt succeeds.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
  * acquirer's compare-exchange that reads it.
@@ -58,6 +62,7 @@ const WANTED = 3;
 const WAITS = 4;
 const HAS_READERS = 5;
 const SHARERS = 6;
+const CLOSED = 8;
 /** Sharers that overlap never leave a latch free. So each attempt to hold it gives them this long to leave. */
 const SHARERS_LEAVE_MS = 0.02;
 /** Reads of the word between two reads of the clock: about 1 µs. */
@@ -76,6 +81,11 @@ export class Latch {
   private readonly heartbeats: Heartbeats | null;
   private readonly awaitReaders: () => void;
   private isSharing = false;
+  /** The last value of this thread's flag. */
+  private shares = 0;
+  /** The sharer that this thread has last waited for in vain, and its flag at that time. */
+  private slowSharer = 0;
+  private slowFlag = 0;
 
   /**
    * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread
@@ -102,12 +112,14 @@ export class Latch {
 
   /**
    * Tries once. Returns false if the latch is held, or wanted by the
-   * thread with priority, or if its sharers do not leave at once.
+   * thread with priority, or if its sharers do not leave at once. A caller that gets priority after some failures
+   * sets `closes` to false, here and in the other methods.
    */
-  tryAcquire(): boolean {
+  tryAcquire(closes = true): boolean {
     const { words, index, me } = this;
     const wanted = words[index + WANTED];
-    if ((wanted === 0 || wanted === me) && Atomics.compareExchange(words, index, 0, me) === 0) return this.taken();
+    if ((wanted === 0 || wanted === me) && Atomics.compareExchange(words, index, 0, me) === 0)
+      return this.taken(closes);
     this.collisions++;
     return false;
   }
@@ -116,17 +128,18 @@ export class Latch {
    * Calls tryAcquire, then spins for up to about `maxMicros` µs. Gives up early if the holder's event loop does not
    * run.
    */
-  acquireSpin(maxMicros: number): boolean {
-    return this.tryAcquire() || (maxMicros > 0 && this.spin(maxMicros, false));
+  acquireSpin(maxMicros: number, closes = true): boolean {
+    return this.tryAcquire(closes) || (maxMicros > 0 && this.spin(maxMicros, false, closes));
   }
 
   /** Works like `tryAcquire` for a thread that will change nothing until its `release`. */
   tryShare(): boolean {
     const { words, index, me } = this;
     if (words[index] !== 0 || this.isSharing || this.wantedByOther()) return false;
-    const sharers = index + SHARERS;
+    if (this.isClosed) return this.tryAcquire(false);
+    const sharers = index + SHARERS + (me >>> 5);
     const bit = 1 << (me & 31);
-    Atomics.store(words, index + me * LINE_WORDS, 1);
+    Atomics.store(words, index + me * LINE_WORDS, (this.shares = (this.shares & 0xfffffff) + 1));
     this.isSharing = true;
     while (Atomics.load(words, index) === 0) {
       if ((Atomics.load(words, sharers) & bit) !== 0) return true;
@@ -138,7 +151,7 @@ export class Latch {
 
   /** Works like `acquireSpin` for a sharer. */
   shareSpin(maxMicros: number): boolean {
-    return this.tryShare() || this.spin(maxMicros, true);
+    return this.tryShare() || this.spin(maxMicros, true, false);
   }
 
   /**
@@ -146,7 +159,7 @@ export class Latch {
    * thread is woken when it should try again. The wake-up may be needless, and another thread may be faster: then
    * enqueue again.
    */
-  enqueue(): boolean {
+  enqueue(closes = true): boolean {
     const { words, index, me } = this;
     const setIndex = index + WAITING + (me >>> 5);
     const bit = 1 << (me & 31);
@@ -157,7 +170,7 @@ export class Latch {
         const wanted = Atomics.load(words, index + WANTED);
         if (wanted !== 0 && wanted !== me) return false;
         if (Atomics.compareExchange(words, index, 0, me) === 0) {
-          if (!this.taken()) return false;
+          if (!this.taken(closes)) return false;
           Atomics.and(words, setIndex, ~bit);
           return true;
         }
@@ -193,11 +206,18 @@ export class Latch {
   /** Returns a thread whose flag is raised, or 0. */
   private findSharer(): number {
     const { words, index } = this;
-    for (let set = Atomics.load(words, index + SHARERS); set !== 0; set &= set - 1) {
-      for (let thread = 31 - Math.clz32(set & -set); thread <= MAX_THREAD; thread += 32)
-        if (thread !== 0 && Atomics.load(words, index + thread * LINE_WORDS) !== 0) return thread;
+    for (let half = 0; half < 2; half++) {
+      for (let set = Atomics.load(words, index + SHARERS + half); set !== 0; set &= set - 1) {
+        const thread = (half << 5) | (31 - Math.clz32(set & -set));
+        if (Atomics.load(words, index + thread * LINE_WORDS) !== 0) return thread;
+      }
     }
     return 0;
+  }
+
+  /** True while nobody shares the latch, because a thread without priority has failed to get it. It is a hint. */
+  get isClosed(): boolean {
+    return this.words[this.index + CLOSED] !== 0;
   }
 
   /** Counts that this thread has to wait for the latch. */
@@ -250,34 +270,41 @@ export class Latch {
     this.words[this.index + HAS_READERS] = 1;
   }
 
-  /**
-   * Completes an acquisition, or gives the word back and returns false. Without sharers and readers it costs two
-   * reads of the latch's own cache line.
-   */
-  private taken(): boolean {
+  /** Completes an acquisition, or gives the word back and returns false. Usually it only reads the latch's own line. */
+  private taken(closes: boolean): boolean {
     const { words, index } = this;
-    if (Atomics.load(words, index + SHARERS) !== 0 && !this.outlastSharers()) return false;
-    if (words[index + HAS_READERS] !== 0) this.awaitReaders();
-    return true;
-  }
-
-  private outlastSharers(): boolean {
-    const { words, index } = this;
-    let endMs = 0;
-    for (let spins = 1; this.findSharer() !== 0; spins++) {
-      spinPause();
-      if (spins % SPINS_PER_STEP !== 0) continue;
-      endMs ||= performance.now() + SHARERS_LEAVE_MS;
-      if (performance.now() < endMs && !this.isSharing) continue;
+    const wasShared = (Atomics.load(words, index + SHARERS) | Atomics.load(words, index + SHARERS + 1)) !== 0;
+    if (wasShared && !this.outlastSharers()) {
+      if (closes) words[index + CLOSED] = 1;
       // A sharer that is still there wakes the threads that have begun to wait meanwhile.
       if (Atomics.exchange(words, index, 0) !== this.me && this.findSharer() === 0) this.wakeWaiting();
       return false;
     }
-    Atomics.store(words, index + SHARERS, 0);
+    if (closes && this.isClosed) words[index + CLOSED] = 0;
+    if (words[index + HAS_READERS] !== 0) this.awaitReaders();
     return true;
   }
 
-  private spin(maxMicros: number, shares: boolean): boolean {
+  /** Spins until all flags are down. It does not spin twice for the same slow read, however many commands wait. */
+  private outlastSharers(): boolean {
+    const { words, index } = this;
+    let endMs = 0;
+    for (let spins = 1, sharer = this.findSharer(); sharer !== 0; spins++, sharer = this.findSharer()) {
+      const flag = words[index + sharer * LINE_WORDS];
+      if (sharer === this.me || (sharer === this.slowSharer && flag === this.slowFlag)) return false;
+      spinPause();
+      if (spins % SPINS_PER_STEP !== 0) continue;
+      endMs ||= performance.now() + SHARERS_LEAVE_MS;
+      if (performance.now() < endMs) continue;
+      this.slowSharer = sharer;
+      this.slowFlag = flag;
+    }
+    Atomics.store(words, index + SHARERS, 0);
+    Atomics.store(words, index + SHARERS + 1, 0);
+    return true;
+  }
+
+  private spin(maxMicros: number, shares: boolean, closes: boolean): boolean {
     const { words, index, me, heartbeats } = this;
     const endMs = performance.now() + maxMicros / 1000;
     for (;;) {
@@ -286,7 +313,7 @@ export class Latch {
         if (Atomics.load(words, index) === 0) {
           if (this.wantedByOther()) return false;
           if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0)
-            return shares || this.taken();
+            return shares || this.taken(closes);
         }
       }
       const holder = Atomics.load(words, index) & HOLDER_MASK;
@@ -328,11 +355,11 @@ export function isLatchFree(words: Int32Array, index: number): boolean {
 /**
  * Takes the first `count` of `latches`, all or none. They must be distinct and in ascending order of their shards, so
  * that two spinning operations never wait for each other. Returns -1 when all are held, else the index of the latch
- * that stayed busy for `spinMicros`.
+ * that stayed busy for `spinMicros`. The caller must request priority after some failures.
  */
 export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinMicros: number): number {
   for (let i = 0; i < count; i++) {
-    if (latches[i].acquireSpin(spinMicros)) continue;
+    if (latches[i].acquireSpin(spinMicros, false)) continue;
     for (let j = i - 1; j >= 0; j--) latches[j].release();
     return i;
   }
@@ -347,7 +374,7 @@ export function enqueueAll(latches: readonly Latch[], count: number, ownDoorbell
   for (let attempt = 0; attempt < ENQUEUE_ATTEMPTS; attempt++) {
     const busy = acquireAllOrBusy(latches, count, 0);
     if (busy === -1) return true;
-    if (!latches[busy].enqueue()) return false;
+    if (!latches[busy].enqueue(false)) return false;
     // The latch has become free. Start again from the first, in ascending order.
     latches[busy].release();
   }

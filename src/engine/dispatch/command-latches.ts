@@ -50,7 +50,19 @@ export class CommandLatches {
     const { ctx, latches } = this;
     for (let i = 0; i < ctx.heldCount; i++) {
       const latch = latches[ctx.held[i]];
-      if ((shares ? latch.tryShare() : latch.tryAcquire()) || this.spin(latch, shares)) continue;
+      if ((shares ? latch.tryShare() : latch.tryAcquire(false)) || this.spin(latch, shares)) continue;
+      while (--i >= 0) latches[ctx.held[i]].release();
+      return false;
+    }
+    ctx.counters[LATCH_HOLDS]++;
+    return true;
+  }
+
+  /** Works like `acquire` with `shares` for a command that has waited: it neither spins nor counts as waiting again. */
+  shareIfFree(): boolean {
+    const { ctx, latches } = this;
+    for (let i = 0; i < ctx.heldCount; i++) {
+      if (latches[ctx.held[i]].tryShare()) continue;
       while (--i >= 0) latches[ctx.held[i]].release();
       return false;
     }
@@ -62,7 +74,7 @@ export class CommandLatches {
     const { counters } = this.ctx;
     counters[COUNTER.latchCollisions]++;
     const beganMs = this.uptimeMs();
-    const isTaken = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS);
+    const isTaken = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false);
     counters[COUNTER.latchSpinMs] += this.uptimeMs() - beganMs;
     if (isTaken) return true;
     counters[COUNTER.latchWaits]++;

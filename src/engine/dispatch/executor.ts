@@ -184,7 +184,7 @@ export class Executor {
     priority: boolean,
   ): Verdict {
     const { latching } = this;
-    if (command.readsOnlyKeys && this.sharedReads.isAllowed && !priority && latching.acquire(true)) {
+    if (command.readsOnlyKeys && this.sharedReads.isAllowed && !priority && latching.shareIfFree()) {
       const verdict = this.sharedReads.runHeld(command, args, reply, db, noTouch);
       if (verdict !== RUN) return verdict;
     } else if (command.isWrite) {

@@ -73,7 +73,8 @@ export class ShardMaintenance {
       const endMs = beganMs + (isAhead ? AHEAD_BUDGET_MS : TICK_BUDGET_MS);
       let again = true;
       while (again && uptimeMs() < endMs) again = this.slice(shard, nowMs);
-      more = more || again;
+      // Reads do not share a latch that the failed slice has closed, so the next slice should come soon.
+      more = more || again || latches[shard].isClosed;
     }
     return more;
   }

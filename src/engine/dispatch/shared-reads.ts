@@ -34,10 +34,10 @@ export class SharedReads {
     this.ctx = executor.ctx;
   }
 
-  /** False if the next read has effects: its keys are tracked, or its misses are announced. */
+  /** False if the next read has effects: its keys are tracked, its misses are announced, or a guard stores the time. */
   get isAllowed(): boolean {
     const { reads, signalsMisses } = this.ctx;
-    return !signalsMisses && (reads === null || reads.readerWorker < 0);
+    return !signalsMisses && (reads === null || reads.readerWorker < 0) && this.executor.guard === null;
   }
 
   /**

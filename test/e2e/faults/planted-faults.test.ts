@@ -61,7 +61,7 @@ const RUN_WITHOUT_LATCH: Plant[] = [
 /** A write does not wait for the reads that share its latches. */
 const SHARERS_IGNORED: Plant[] = [
   SLOW_LOOKUP,
-  { file: LATCH, text: '!== 0 && !this.outlastSharers()) return false;', replacement: '=== 0.5) return false;' },
+  { file: LATCH, text: 'wasShared && !this.outlastSharers()', replacement: 'false' },
 ];
 /** The owner delays forwarded commands but keeps their order. */
 const SLOW_OWNER: Plant = {

@@ -1,6 +1,6 @@
 /** Latches and latch priority: the objects of several threads, driven from one thread and compared with a model. */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import {
   acquireAllOrBusy,
@@ -80,7 +80,7 @@ describe('one latch', () => {
 });
 
 describe('sharers', () => {
-  const numbers = [1, 2, 33, 32];
+  const numbers = [1, 2, 34, 32];
 
   test('are there together, and keep a holder out until the last has left', () => {
     const fleet = new Fleet(numbers, 1);
@@ -88,7 +88,7 @@ describe('sharers', () => {
     for (const sharer of sharers) expect([sharer.tryShare(), sharer.held()]).toEqual([true, true]);
     for (const sharer of sharers) {
       expect(numbers.slice(numbers.indexOf(sharer.me))).toContain(holder.holder());
-      expect([holder.tryAcquire(), holder.enqueue(), holder.held()]).toEqual([false, false, false]);
+      expect([holder.tryAcquire(false), holder.enqueue(false), holder.held()]).toEqual([false, false, false]);
       expect(fleet.doorbells[holder.me].waitSync(0)).toBe(false);
       sharer.release();
       expect(fleet.doorbells[holder.me].waitSync(0)).toBe(true);
@@ -105,6 +105,35 @@ describe('sharers', () => {
     expect([early.isSought(), late.shareSpin(10)]).toEqual([true, false]);
     early.release();
     expect(holder.tryAcquire()).toBe(true);
+  });
+
+  test('take the latch instead after an attempt without priority has failed, until such an attempt succeeds', () => {
+    const [upkeep, slow, next] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
+    expect([slow.tryShare(), upkeep.tryAcquire(), next.tryShare()]).toEqual([true, false, false]);
+    slow.release();
+    expect([next.tryShare(), slow.tryShare()]).toEqual([true, false]);
+    next.release();
+    expect([upkeep.isClosed, upkeep.tryAcquire(), upkeep.isClosed]).toEqual([true, true, false]);
+    upkeep.release();
+    expect([slow.tryShare(), next.tryShare()]).toEqual([true, true]);
+  });
+
+  test('are seen by a holder that comes between two of their steps, whichever other thread is there too', () => {
+    const load = Atomics.load.bind(Atomics) as (array: Int32Array, index: number) => number;
+    for (let other = 3; other <= MAX_THREAD; other++) {
+      const fleet = new Fleet([1, 2, other], 1);
+      const [holder, sharer] = fleet.latches.map(([latch]) => latch);
+      const spy = vi.spyOn(Atomics, 'load').mockImplementationOnce(((array: Int32Array, index: number) => {
+        const word = load(array, index);
+        // The other thread has seen the free word, too. It sets its bit after the holder has come.
+        expect(holder.tryAcquire()).toBe(true);
+        fleet.latchWords[6 + (other >>> 5)] |= 1 << (other & 31);
+        return word;
+      }) as typeof Atomics.load);
+      const shares = sharer.tryShare();
+      spy.mockRestore();
+      expect([holder.held(), shares]).toEqual([true, false]);
+    }
   });
 
   test('are seen again by a holder after an earlier one has forgotten them', () => {
