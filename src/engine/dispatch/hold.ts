@@ -7,8 +7,8 @@
  *
  * Invariant 1: each command uses one shard, and reserves memory, writes records and publishes as if it were alone. All
  *              commands of a hold see the same time.
- * Invariant 2: a hold ends if another thread wants the latch, or if a long value must be copied. With slow commands,
- *              all of which are timed, it ends after the one that passes MAX_MS.
+ * Invariant 2: a hold ends after a command whose latch another thread wants, or whose long value must be copied. With
+ *              slow commands, all of which are timed, it ends after the one that passes MAX_MS.
  * Invariant 3: a shard with blocked clients is written in a hold of its own, because serving them takes more latches.
  */
 
@@ -21,6 +21,7 @@ import type { CommandContext } from '../api/command-context.ts';
 import type { Session } from '../api/session/session.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import type { SlowLogClient } from '../stats/slow-log.ts';
 import { SPIN_MICROS } from './command-latches.ts';
 import type { CommandTiming } from './command-timing.ts';
 import type { Executor } from './executor.ts';
@@ -121,9 +122,16 @@ export class Hold {
 
   /**
    * Runs the commands from index `from` to `end` - 1, or fewer, and releases the latches. It stops when the replies
-   * have passed `stopAt`. Returns the index of the next command.
+   * have passed `stopAt`. Returns the index of the next command. SLOWLOG names `client`.
    */
-  run(session: Session, pipeline: PipelineReader, from: number, end: number, stopAt: number): number {
+  run(
+    session: Session,
+    pipeline: PipelineReader,
+    from: number,
+    end: number,
+    stopAt: number,
+    client: SlowLogClient,
+  ): number {
     const { commands, args: all } = pipeline;
     const { executor, ctx, reply } = this;
     let i = from;
@@ -150,7 +158,7 @@ export class Hold {
     }
     for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();
     this.continues = continues;
-    if (i > from) this.finish(session, pipeline, from, i);
+    if (i > from) this.finish(session, pipeline, from, i, client);
     return i;
   }
 
@@ -195,7 +203,13 @@ export class Hold {
   }
 
   /** Does what had to wait for the release, after the commands from index `from` to `to` - 1 have run. */
-  private finish(session: Session, { commands, args }: PipelineReader, from: number, to: number): void {
+  private finish(
+    session: Session,
+    { commands, args }: PipelineReader,
+    from: number,
+    to: number,
+    client: SlowLogClient,
+  ): void {
     const { counters, replies, timing } = this.deps;
     const last = commands[to - 1]!;
     counters[COMMANDS_PROCESSED] += to - from;
@@ -207,7 +221,7 @@ export class Hold {
       const { index, ms, isExact, replyBytes } = this.timed[i];
       // The time is charged to this shard.
       this.ctx.held[0] = args[index].keyShard;
-      timing.ended(commands[index]!, args[index], ms, isExact, session, replyBytes);
+      timing.ended(commands[index]!, args[index], ms, isExact, client, replyBytes);
     }
     this.timedCount = 0;
   }

@@ -22,6 +22,7 @@ import { mayRun } from '../api/session/permission.ts';
 import type { Placement } from '../api/session/placement.ts';
 import { REPLY_MODE } from '../api/session/reply-mode.ts';
 import type { Session } from '../api/session/session.ts';
+import type { SlowLogClient } from '../stats/slow-log.ts';
 import type { Executor } from './executor.ts';
 import type { GateFacts } from './gate.ts';
 import { Hold, type HoldDeps } from './hold.ts';
@@ -105,13 +106,42 @@ export class PipelineBatch {
    * There must be a next one. Returns the number of commands that ran. After 0 the caller dispatches the command.
    */
   run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
+    const { host } = this;
+    const { commands, args } = pipeline;
+    if (pipeline.isHoldRefused || !fitsHold(commands[from + 1], args[from + 1])) return 0;
+    const bits = this.facts.stateBits();
+    if (!this.admits(session, bits)) return 0;
+    let end = this.qualifiedEnd(session, pipeline, from, bits);
+    for (let i = from; host.ringMode && i < end; i++) if (host.isForwarded(args[i].keyShard)) end = i;
+    const next = this.runHolds(session, pipeline, from, end, stopAt, bits, session);
+    pipeline.isHoldRefused = next === from && end > from;
+    this.countUses(session, pipeline, from, next);
+    return next - from;
+  }
+
+  /** Returns true if the commands of this client may run in holds while the state is `bits`. */
+  admits(session: Session, bits: number): boolean {
+    const { host } = this;
+    if (!allowsHolds(session)) return false;
+    if ((bits & GENERATION_BITS) !== host.generation) host.renew(bits);
+    return host.placement?.beginBatch(session, bits) !== false;
+  }
+
+  /**
+   * Runs the commands from index `from` on, which qualify up to `qualified` in the state `bits`. Returns the index of
+   * the first that has not run. See Hold.run.
+   */
+  runHolds(
+    session: Session,
+    pipeline: PipelineReader,
+    from: number,
+    qualified: number,
+    stopAt: number,
+    bits: number,
+    client: SlowLogClient,
+  ): number {
     const { executor, hold, host } = this;
     const { commands, args } = pipeline;
-    if (!fitsHold(commands[from + 1], args[from + 1]) || !allowsHolds(session)) return 0;
-    const bits = this.facts.stateBits();
-    if ((bits & GENERATION_BITS) !== host.generation) host.renew(bits);
-    if (host.placement?.beginBatch(session, bits) === false) return 0;
-    const qualified = this.qualifiedEnd(session, pipeline, from, bits);
     let mayShare = !this.ctx.signalsMisses;
     let next = from;
     while (next < qualified && host.admitsHold()) {
@@ -123,27 +153,24 @@ export class PipelineBatch {
       if (reads < end && executor.journalLags()) break;
       executor.gateBits = bits & PROCESS_BITS;
       if (!hold.begin(session, args[first], isShared)) break;
-      next = hold.run(session, pipeline, first, end, stopAt);
-      this.countUses(session, pipeline, first, next);
+      next = hold.run(session, pipeline, first, end, stopAt, client);
       if (hold.needsExclusive) mayShare = false;
       else if (!hold.continues) break;
     }
-    return next - from;
+    return next;
   }
 
   /**
    * Returns the index behind the commands from `from` on that qualify. One that the state `bits`, the placement or the
    * user's rights forbid is left to the dispatcher, which refuses it.
    */
-  private qualifiedEnd(session: Session, { commands, args: all, count }: PipelineReader, from: number, bits: number) {
-    const { host } = this;
-    const { placement, ringMode } = host;
+  qualifiedEnd(session: Session, { commands, args: all, count }: PipelineReader, from: number, bits: number): number {
+    const { placement } = this.host;
     const { user, db } = session;
     for (let i = from; i < count; i++) {
       const command = commands[i];
       const args = all[i];
       if (!fitsHold(command, args) || (bits & command!.gateBits) !== 0) return i;
-      if (ringMode && host.isForwarded(args.keyShard)) return i;
       if (placement !== null && !placement.admitsBatch(session, command!, args.keySlot)) return i;
       if (!user.isUnrestricted && !mayRun(user, command!, args, db)) return i;
     }

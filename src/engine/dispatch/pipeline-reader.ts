@@ -37,6 +37,10 @@ export class PipelineReader {
   readonly commands: (Command | null)[];
   readonly ends: Int32Array;
   count = 0;
+  /** True once a hold of these commands has failed to begin. The others then run one by one. */
+  isHoldRefused = false;
+  /** False if the commands will run on other cores, whose caches would lose what this one loads. */
+  prefetches = true;
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
@@ -79,6 +83,7 @@ export class PipelineReader {
   read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
     const { args, commands, ends, table } = this;
     this.count = 1;
+    this.isHoldRefused = false;
     if (expected >= this.expectedCount || !reader.authenticated || !this.takeExpected(expected, buf, pos)) {
       args[0].located = 0;
       ends[0] = reader.read(buf, pos, end, args[0]);
@@ -88,6 +93,12 @@ export class PipelineReader {
     const next = ends[0];
     if (next < end && reader.authenticated) this.readOthers(reader, buf, next, end, db);
     return next;
+  }
+
+  /** Finds the shard of a command that `read` has found alone. That of a pipeline has it already. */
+  locateOnly(): void {
+    const command = this.commands[0];
+    if (this.count === 1 && command?.oneKey === true) this.executor.router.locateAhead(this.args[0], command.firstKey);
   }
 
   /** Makes an expected command the first one, if it is the one at buf[pos]. */
@@ -161,7 +172,7 @@ export class PipelineReader {
     const args = this.args[i];
     if (i > 0 && this.repeatsKey(args, command.firstKey, this.args[i - 1])) return;
     const shard = this.executor.router.locateAhead(args, command.firstKey);
-    if (shard >= 0) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
+    if (shard >= 0 && this.prefetches) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
   }
 
   /** Takes hash and shard from the previous command if the key is the same, which is common in pipelines. */

@@ -9,8 +9,8 @@
  * Input is parsed in the worker's read buffer. Only what cannot run yet is copied
  * (rule "waiting clients own their input").
  *
- * A batch ends after `limits.batchBytes` of replies or BATCH_MS, and continues in a later event loop iteration. No
- * command runs while one is parked, or while the client is throttled because it has much unsent output (`isPaused`).
+ * A batch ends after `limits.batchBytes` of replies or when its timer says so, and continues in a later event loop
+ * iteration. No command runs while one is parked, or while the client is throttled by much unsent output (`isPaused`).
  *
  * Many clients send a whole pipeline before they read the first reply. So a paused connection still reads input
  * whenever the client may have to finish sending first (`acceptsInput`), up to client-query-buffer-limit.
@@ -29,8 +29,9 @@ import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import { Args } from '../../resp/args.ts';
+import type { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
+import { BatchTimer } from './batch-timer.ts';
 import { recordReply, recordRequest } from './command-sizes.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
@@ -41,12 +42,9 @@ import { UnparsedInput } from './unparsed-input.ts';
 
 /** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
 const COMMANDS_PER_CLOCK = 64;
-const BATCH_MS = 4;
 
 /** The destination of a connection that does not move. */
 const STAYS = -2;
-
-const NO_ARGS = new Args(0);
 
 /** Serves one client on a worker: runs its commands in order, and enforces its input and output limits. */
 export class Connection implements Peer, OutputOwner {
@@ -70,10 +68,7 @@ export class Connection implements Peer, OutputOwner {
   private parkedBytes = 0;
   /** True while CLIENT LIST shows buffer sizes other than 0 for this client. */
   private showsSizes = false;
-  /** The uptime at which the current batch began. */
-  private batchBeganMs = Number.NaN;
-  /** The arguments of the last command. They are valid until the batch ends. */
-  private lastArgs = NO_ARGS;
+  private readonly timer: BatchTimer;
   /** True if this kind of socket cannot move to another thread. */
   readonly isFixed: boolean;
   /** The worker that the connection is to move to, or STAYS. */
@@ -87,6 +82,7 @@ export class Connection implements Peer, OutputOwner {
     this.socket = socket;
     this.input = new UnparsedInput(thread.inputs);
     this.output = new ConnectionOutput(socket, this, thread);
+    this.timer = new BatchTimer(thread, session);
     this.session = session;
     this.thread = thread;
     session.peer = this;
@@ -208,14 +204,13 @@ export class Connection implements Peer, OutputOwner {
     // CLIENT KILL has already answered, but its wake-up may reach this worker later than the input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
-    thread.batchClock.beginBatch();
     this.hasBacklog = false;
-    this.batchBeganMs = this.openSegment();
+    this.timer.begin();
     const pipeline = thread.pipeline.take();
     const next = this.runCommands(buf, pos, end, pipeline);
     thread.reply.max = Number.POSITIVE_INFINITY;
     pipeline.release();
-    thread.loadMeter.recordBatch(this, this.closeSegment(next === end) - this.batchBeganMs);
+    thread.loadMeter.recordBatch(this, this.timer.end(next === end));
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end);
     else if (buf === this.input.buf) this.input.drop();
@@ -252,17 +247,18 @@ export class Connection implements Peer, OutputOwner {
       if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) recordRequest(session, pipeline, pos);
       for (let i = 0; i < pipeline.count; i++) {
         if (untilClock <= 0) {
-          if (this.nextSegment()) endsAt = stopAt = -1;
+          if (this.timer.nextSegment()) endsAt = stopAt = -1;
           untilClock = COMMANDS_PER_CLOCK;
         }
         const replyAt = reply.pos;
         const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, stopAt) : 0;
         if (ran > 1) i += ran - 1;
+        else if (ran === 0 && dispatcher.ringMode && this.forwards(pipeline, i, buf, pos, end)) return pos;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];
         if (args.count === 0) continue;
         untilClock -= ran === 0 ? 1 : ran;
-        this.lastArgs = args;
+        this.timer.lastArgs = args;
         if (ran === 0 && dispatcher.dispatchCommand(session, pipeline.commands[i], args) !== ANSWERED) {
           this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
           return pos;
@@ -295,27 +291,15 @@ export class Connection implements Peer, OutputOwner {
     return pos;
   }
 
-  /** Reads the clock within a batch. Returns true if the batch has run for longer than BATCH_MS. */
-  private nextSegment(): boolean {
-    this.closeSegment(false);
-    this.thread.batchClock.beginBatch();
-    return this.openSegment() - this.batchBeganMs > BATCH_MS;
-  }
-
-  /** Begins a timed segment at the time of the batch clock, and returns that uptime. */
-  private openSegment(): number {
-    const { batchClock, timing, counters } = this.thread;
-    this.session.nowMs = batchClock.monotonicMs;
-    timing.openSegment(counters[COUNTER.commandsProcessed], batchClock.uptimeMs);
-    return batchClock.uptimeMs;
-  }
-
-  /** Ends a timed segment (see CommandTiming). With `hasArgs` the arguments of the last command are still valid. */
-  private closeSegment(hasArgs: boolean): number {
-    const { thread, session } = this;
-    const command = hasArgs ? session.lastCommand : -1;
-    const calls = thread.counters[COUNTER.commandsProcessed];
-    return (thread.batchClock.uptimeMs = thread.timing.closeSegment(calls, command, this.lastArgs, session));
+  /** Returns true if command `i`, which begins at buf[pos], goes to another worker together with those behind it. */
+  private forwards({ args, count }: PipelineReader, i: number, buf: Buffer, pos: number, end: number): boolean {
+    const { dispatcher, limits } = this.thread;
+    return (
+      i + 1 < count &&
+      args[i].located !== 0 &&
+      dispatcher.isForwarded(args[i].keyShard) &&
+      dispatcher.pipelines.begin(this.session, buf, pos, Math.min(end, pos + limits.loggedRequestBytes - 1))
+    );
   }
 
   private protocolError(): void {
@@ -416,8 +400,9 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- Peer
 
-  complete(answer: Buffer): void {
+  complete(answer: Buffer, inputBytes = 0): void {
     if (this.closed) return;
+    if (inputBytes > 0) this.input.skip(inputBytes);
     const { session } = this;
     const { spliced } = session;
     const replyBytes = spliced === null ? answer : spliced.fill(answer);

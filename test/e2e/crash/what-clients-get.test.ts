@@ -147,7 +147,7 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
  * failed.
  */
 const ONE_TURN: Plant = {
-  file: 'src/server/net/connection.ts',
+  file: 'src/server/net/batch-timer.ts',
   text: 'const BATCH_MS = 4;',
   replacement: 'const BATCH_MS = 10_000;',
 };

@@ -1,0 +1,116 @@
+/** Pipelines with `cross-shard ring` (src/engine/dispatch/rings/forwarded-pipelines.ts). */
+import fc from 'fast-check';
+import { afterEach, expect, test } from 'vitest';
+import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const RING = { workers: 2, shards: 4, 'cross-shard': 'ring' };
+const start = (options: Options = {}, skeinOptions: Options = RING) =>
+  servers.start({ command: SKEIN, options, skeinOptions });
+const KEYS = [...'abcdefgh'];
+const increments = (count: number): Command[] =>
+  Array.from({ length: count }, (_, i) => ['INCR', KEYS[i % KEYS.length]]);
+
+async function infoNumber(client: RespClient, name: string): Promise<number> {
+  return Number(new RegExp(`^${name}:(\\d+)`, 'm').exec(String(await client.must('INFO', 'everything')))![1]);
+}
+
+const key = fc.constantFrom(...KEYS);
+const command: fc.Arbitrary<Command> = fc.oneof(
+  { weight: 20, arbitrary: fc.tuple(fc.constantFrom('GET', 'INCR', 'STRLEN', 'LPOP', 'HGETALL', 'GETDEL'), key) },
+  {
+    weight: 20,
+    arbitrary: fc.tuple(fc.constantFrom('SET', 'APPEND', 'RPUSH'), key, fc.constantFrom('1', 'x'.repeat(900))),
+  },
+  { weight: 2, arbitrary: fc.tuple(fc.constant('HSET'), key, key, key) },
+  { weight: 1, arbitrary: fc.tuple(fc.constant('SETRANGE'), key, fc.constantFrom(20_000, 100_000), key) },
+  {
+    weight: 1,
+    arbitrary: fc.constantFrom<Command>(['PING'], ['MGET', 'a', 'b'], ['GET'], ['SET', 'a', 'y'.repeat(2000)]),
+  },
+);
+
+test('clients in different databases and protocols get the replies of a server that forwards nothing', async () => {
+  const both = [await start({ appendonly: 'yes', appendfsync: 'always' }), await start({}, { workers: 1 })];
+  const [forwarded, direct] = await Promise.all(
+    both.map((server) =>
+      Promise.all(
+        [0, 1, 2, 3, 4, 5].map(async (db) => {
+          const client = await server.connect(db % 2 === 0 ? 2 : 3);
+          await client.must('SELECT', db);
+          return client;
+        }),
+      ),
+    ),
+  );
+  const pipeline = fc.array(command, { minLength: 1, maxLength: 300, size: 'max' });
+  const pipelines = fc.array(pipeline, { minLength: direct.length, maxLength: direct.length });
+  await fc.assert(
+    fc.asyncProperty(pipelines, async (all) => {
+      const [own, expected] = await Promise.all(
+        [forwarded, direct].map((clients) =>
+          Promise.all(clients.map(async (one, n) => Buffer.concat(await one.pipelineRaw([['FLUSHDB'], ...all[n]])))),
+        ),
+      );
+      expect(own.map((replies, n) => replies.equals(expected[n]))).not.toContain(false);
+    }),
+    { numRuns: 15 },
+  );
+  for (const name of ['keyspace_hits', 'keyspace_misses', 'total_error_replies'])
+    expect(await infoNumber(forwarded[0], name), name).toBe(await infoNumber(direct[0], name));
+});
+
+test('the other worker runs the commands of its shards, several in a hold, and SLOWLOG names their client', async () => {
+  const client = await (await start({ 'slowlog-log-slower-than': 0 })).connect();
+  await client.must('CLIENT', 'SETNAME', 'traveller');
+  await client.pipeline(KEYS.flatMap((one) => Array<Command>(10).fill(['INCR', one])));
+  const [forwarded, holds] = [await infoNumber(client, 'forwarded_commands'), await infoNumber(client, 'latch_holds')];
+  expect([forwarded % 10, forwarded > 0, forwarded < 80, holds < 80]).toEqual([0, true, true, true]);
+  const entries = (await client.must('SLOWLOG', 'GET', -1)) as unknown[][];
+  const names = entries.filter((entry) => String(entry[3]).startsWith('INCR')).map((entry) => String(entry[5]));
+  expect(names).toEqual(Array(80).fill('traveller'));
+});
+
+test('a pipeline stops at a command that its user may not run, and goes on behind it', async () => {
+  const client = await (await start()).connect();
+  await client.must('ACL', 'SETUSER', 'default', 'resetkeys', '~[a-g]');
+  const replies = (await client.pipelineRaw(increments(80))).map(String);
+  expect(replies.map((reply) => (reply.includes('NOPERM') ? 'h' : reply))).toEqual(
+    increments(80).map(([, one], i) => (one === 'h' ? 'h' : `:${Math.floor(i / KEYS.length) + 1}\r\n`)),
+  );
+});
+
+test('pipelines lose and repeat no command while clients are paused again and again', async () => {
+  const server = await start();
+  const [admin, ...clients] = await Promise.all(Array.from({ length: 5 }, () => server.connect()));
+  let isDone = false;
+  const pausing = (async () => {
+    while (!isDone)
+      await admin.pipeline([
+        ['CLIENT', 'PAUSE', 1000, 'WRITE'],
+        ['CLIENT', 'UNPAUSE'],
+      ]);
+  })();
+  await Promise.all(clients.map((one) => one.pipeline(increments(8000))));
+  isDone = true;
+  await pausing;
+  expect(((await admin.must('MGET', ...KEYS)) as unknown[]).map(String)).toEqual(KEYS.map(() => '4000'));
+});
+
+test('clients that leave in the middle of a pipeline keep no worker from retiring', async () => {
+  const server = await start();
+  const admin = await server.connect();
+  const leaving = await Promise.all(Array.from({ length: 8 }, () => server.connect()));
+  for (const client of leaving) {
+    for (const one of increments(2000)) client.send(frame(one));
+    client.close();
+  }
+  await admin.must('CONFIG', 'SET', 'workers', 1);
+  await waitUntil('the retirement', async () => (await infoNumber(admin, 'workers_retiring')) === 0);
+  expect(await admin.pipeline(increments(16))).toHaveLength(16);
+});
