@@ -14,8 +14,11 @@ import type { Stats } from './taking-turns.ts';
 
 const SLICE_MS = 80;
 const SLICES_PER_ROUND = 5;
-/** The first slices open the connections, and do not count. */
-const OPENING_SLICES = 4;
+/**
+ * The first slices do not count. They open the connections, and V8 compiles the path of a command again for about ten
+ * slices once the INFO of this file has come between the commands of the load.
+ */
+const OPENING_SLICES = 12;
 const ENDLESS_REQUESTS = 2 ** 31 - 1;
 
 type Client = Awaited<ReturnType<Contender['process']['connect']>>;

@@ -31,7 +31,7 @@ export const CPU: Figure = { name: 'cpuMicros', digits: 2, best: Math.min };
 
 /**
  * V8 compiles Skein's code during the first runs of a load. The peers get as many, because some loads make the data
- * grow.
+ * grow. V8 counts calls, so loads with short runs, or with much code, ask for more.
  */
 const WARM_RUNS = 3;
 
@@ -92,13 +92,17 @@ export class Comparison {
     }
   }
 
-  async warmUp<C>(contenders: readonly C[], once: (contender: C) => Promise<unknown>): Promise<void> {
-    for (const contender of contenders) for (let run = 0; run < WARM_RUNS; run++) await once(contender);
+  async warmUp<C>(contenders: readonly C[], once: (contender: C) => Promise<unknown>, runs = WARM_RUNS): Promise<void> {
+    for (const contender of contenders) for (let run = 0; run < runs; run++) await once(contender);
   }
 
   /** Warms the contenders up, and measures whole runs in turns. Returns the medians of each. */
-  async medians<C>(contenders: readonly C[], once: (contender: C) => Promise<Stats>): Promise<Stats[]> {
-    await this.warmUp(contenders, once);
+  async medians<C>(
+    contenders: readonly C[],
+    once: (contender: C) => Promise<Stats>,
+    warmRuns?: number,
+  ): Promise<Stats[]> {
+    await this.warmUp(contenders, once, warmRuns);
     return (await inTurns(contenders, this.options.rounds, once)).map((runs) => mediansOf(runs));
   }
 }

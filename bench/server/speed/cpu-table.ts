@@ -15,6 +15,7 @@ const ABOUT =
   'µs, and × the better peer. Server and load share one core. One worker, one shard, no journal, 50 clients, a million keys, values of 64 bytes.';
 const DATA = { keys: 1_000_000, valueBytes: 64 };
 const VALUE = 'v'.repeat(DATA.valueBytes);
+const LONG = { keys: 5000, value: 'v'.repeat(16_384) };
 const MEMBERS = 100_000;
 
 const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => item(i));
@@ -52,7 +53,9 @@ function row(title: string, goals: string, requests: number, load: Partial<Load>
 const ROWS: readonly Row[] = [
   row('GET', '0.9, 1.15', 60_000, {}),
   row('SET', '0.9, 1.15', 60_000, {}),
-  row('GET with one client', '1.15, 1.5', 30_000, { clients: 1 }),
+  row('GET with one client', '1.05, 1.5', 30_000, { clients: 1 }),
+  row('GET with 500 clients', '1.05, –', 60_000, { clients: 500 }),
+  row('GET of 16 KB', '1.05, –', 30_000, { keys: LONG.keys, command: ['GET', 'long:__rand_int__'] }),
   row('GET -P 16', '0.7, 0.9', 400_000, { pipeline: 16 }),
   row('SET -P 16', '0.7, 0.9', 400_000, { pipeline: 16 }),
   row('LPUSH -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['LPUSH', 'list', VALUE] }),
@@ -77,9 +80,10 @@ async function fill(server: ServerProcess): Promise<void> {
   await loadKeys({ port: server.port, ...DATA, order: 'scattered' });
   const client = await server.connect();
   for (const script of Object.values(SCRIPTS)) await client.must('SCRIPT', 'LOAD', script);
-  const member = (i: number): string => `member:${String(i).padStart(12, '0')}`;
+  const digits = (i: number): string => String(i).padStart(12, '0');
+  for (let i = 0; i < LONG.keys; i++) await client.must('SET', `long:${digits(i)}`, LONG.value);
   for (let first = 0; first < MEMBERS; first += 1000)
-    await client.must('ZADD', 'ranks', ...range(1000, (i) => [first + i, member(first + i)]).flat());
+    await client.must('ZADD', 'ranks', ...range(1000, (i) => [first + i, `member:${digits(first + i)}`]).flat());
   await client.must('HSET', 'profile', ...range(20, (i) => [`field${i}`, `value${i}`]).flat());
   await client.must('RPUSH', 'timeline', ...range(600, (i) => `element ${i}`));
   for (let i = 0; i < 10; i++) await client.must('XADD', 'events', '*', 'field', `value ${i}`);

@@ -43,8 +43,8 @@ const comparison = new Comparison({
 const { page } = comparison;
 page.add(
   '',
-  `Medians of ${values.rounds} rounds, after three runs that do not count. In a round of redis-benchmark the servers`,
-  'take five turns of 80 ms. p99 and the other loads are of whole runs.',
+  `Medians of ${values.rounds} rounds, after three runs that do not count: 15 of MULTI, PUBLISH and BLPOP, and ten of BullMQ.`,
+  'In a round of redis-benchmark the servers take five turns of 80 ms. p99 and the other loads are of whole runs.',
 );
 const charted = [...(await addCpuTable(comparison))].filter(([title]) => title in CHARTED);
 if (charted.length > 0) {

@@ -38,6 +38,8 @@ interface Group {
   /** Prepares a new server. `startOther` starts one more of its kind. */
   prepare(server: ServerProcess, startOther: (options: Options) => Promise<unknown>): Promise<unknown>;
   readonly goal: string;
+  /** The number of runs that do not count, if it is not the usual one. */
+  readonly warmRuns?: number;
   readonly rows: readonly Row[];
 }
 
@@ -53,8 +55,13 @@ function connectionOf({ options }: Served): string[] {
 }
 
 /** The p99 comes from whole runs. The rate of redis-benchmark comes from slices, which are far less noisy. */
-async function resultsOf(comparison: Comparison, servers: readonly Served[], load: Row[1]): Promise<Stats[]> {
-  if (typeof load === 'function') return comparison.medians(servers, (one) => load(one.process));
+async function resultsOf(
+  comparison: Comparison,
+  servers: readonly Served[],
+  load: Row[1],
+  warmRuns?: number,
+): Promise<Stats[]> {
+  if (typeof load === 'function') return comparison.medians(servers, (one) => load(one.process), warmRuns);
   const runs = await comparison.medians(servers, async (one) => ({ ...(await measure(one, load, connectionOf(one))) }));
   const slices = await measureInSlices(servers, load, comparison.options.rounds, connectionOf);
   return slices.map((stats, i) => ({ ...stats, p99Ms: runs[i].p99Ms }));
@@ -149,6 +156,8 @@ const GROUPS: readonly Group[] = [
   {
     prepare: withKeys(SHORT),
     goal: '',
+    // These runs are short: Skein needs about eleven of BLPOP until its rate no longer rises.
+    warmRuns: 15,
     rows: [
       ['MULTI of 10 SETs', (server) => transactions(server, 15_000)],
       ['PUBLISH -P 1 to 10 subscribers', (server) => publish(server, 10, 1, 3000)],
@@ -165,7 +174,7 @@ export async function addThroughputTable(comparison: Comparison): Promise<void> 
   }));
   const groups = chosen.filter(({ rows }) => rows.length > 0);
   if (groups.length > 0) comparison.addHead('Throughput', ABOUT, 'goals');
-  for (const { options: optionsOfOne, prepare, goal, rows } of groups)
+  for (const { options: optionsOfOne, prepare, goal, warmRuns, rows } of groups)
     await comparison.withGroup(async (group) => {
       const servers: Served[] = [];
       for (const titled of comparison.all) {
@@ -175,7 +184,7 @@ export async function addThroughputTable(comparison: Comparison): Promise<void> 
         servers.push({ ...contender, options });
       }
       for (const [title, load] of rows)
-        comparison.addRow(title, await resultsOf(comparison, servers, load), [RATE, P99], goal);
+        comparison.addRow(title, await resultsOf(comparison, servers, load, warmRuns), [RATE, P99], goal);
     });
   if (groups.length > 0 && !isInstalled(MEMTIER)) comparison.page.add('', `${MEMTIER} was not installed.`);
 }
