@@ -83,6 +83,14 @@ export function copyByView(dst: DataView, dstStart: number, src: DataView, srcSt
   dst.setBigInt64(dstStart + last, src.getBigInt64(srcStart + last, true), true);
 }
 
+/** Works like `equalBytes` for up to MAX_VIEW_COPY bytes, four at a time. */
+export function equalByView(a: DataView, aStart: number, b: DataView, bStart: number, length: number): boolean {
+  let i = 0;
+  for (; i + 4 <= length; i += 4) if (a.getInt32(aStart + i, true) !== b.getInt32(bStart + i, true)) return false;
+  for (; i < length; i++) if (a.getUint8(aStart + i) !== b.getUint8(bStart + i)) return false;
+  return true;
+}
+
 const COPY_LOOP_LIMIT = 48;
 const COMPARE_LOOP_LIMIT = 128;
 
@@ -123,6 +131,13 @@ export function copyInto(dst: Buffer, dstStart: number, src: Buffer, srcStart: n
     dst[to + 7] = src[from + 7];
   }
   for (; i < length; i++) dst[dstStart + i] = src[srcStart + i];
+}
+
+/** Returns a copy of buf[start, end). `Buffer.from` would need a view first. */
+export function copyOf(buf: Buffer, start: number, end: number): Buffer {
+  const copy = Buffer.allocUnsafe(end - start);
+  copyInto(copy, 0, buf, start, end - start);
+  return copy;
 }
 
 /** Returns true if the `length` bytes of `a` from `aStart` equal those of `b` from `bStart`. */

@@ -1,6 +1,14 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { copyInto, equalBytes, forgetLongViews, LastView, LONG_BUFFER_BYTES } from '../../../native-free-shm/bytes.ts';
+import {
+  copyInto,
+  copyOf,
+  equalBytes,
+  equalByView,
+  forgetLongViews,
+  LastView,
+  LONG_BUFFER_BYTES,
+} from '../../../native-free-shm/bytes.ts';
 
 const place = fc.integer({ min: 0, max: 20 });
 
@@ -16,6 +24,9 @@ describe('bytes', () => {
         const expected = Buffer.alloc(capacity, 0xaa);
         expected.set(bytes, to);
         expect(dst.equals(expected)).toBe(true);
+        const copy = copyOf(src, from, from + bytes.length);
+        src.fill(0xbb);
+        expect(copy.equals(bytes)).toBe(true);
       }),
       { numRuns: 200 },
     );
@@ -33,9 +44,12 @@ describe('bytes', () => {
           const b = Buffer.alloc(bytes.length + 40, 2);
           a.set(bytes, aStart);
           b.set(bytes, bStart);
+          const [aView, bView] = [new DataView(a.buffer), new DataView(b.buffer)];
           expect(equalBytes(a, aStart, b, bStart, bytes.length)).toBe(true);
+          expect(equalByView(aView, aStart, bView, bStart, bytes.length)).toBe(true);
           b[bStart + (flip % bytes.length)] ^= 1 << (flip & 7);
           expect(equalBytes(a, aStart, b, bStart, bytes.length)).toBe(false);
+          expect(equalByView(aView, aStart, bView, bStart, bytes.length)).toBe(false);
           expect(equalBytes(a, aStart, b, bStart, 0)).toBe(true);
         },
       ),
