@@ -1,4 +1,6 @@
 /** Buffers in which no byte is written twice. So a waiting command can keep its arguments there, without a copy. */
+import { copyOf } from '../../native-free-shm/bytes.ts';
+
 const lasting = new WeakSet<ArrayBufferLike>();
 
 /** Allocates an uninitialized buffer in which the caller promises to write no byte twice. */
@@ -18,6 +20,6 @@ export function isLasting(buf: Buffer): boolean {
  * buffer.
  */
 export function keptBytes(buf: Buffer, start: number, end: number): Buffer {
-  const part = buf.subarray(start, end);
-  return 2 * part.length > buf.buffer.byteLength && isLasting(buf) ? part : Buffer.from(part);
+  const isMostOfIt = 2 * (end - start) > buf.buffer.byteLength;
+  return isMostOfIt && isLasting(buf) ? buf.subarray(start, end) : copyOf(buf, start, end);
 }

@@ -4,15 +4,19 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLongDouble } from '../../resp/long-double.ts';
-import { parseInt64 } from '../../resp/numbers.ts';
+import { parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 const MAX_I64 = 2n ** 63n - 1n;
+const MAX_USUAL_SECONDS = 1_000_000;
 const OUT_OF_RANGE = 'ERR timeout is out of range';
 const NO_CAPACITY = 'OOM there is no room for another client that waits';
 
 /** Parses a timeout in seconds, with fractions. Returns it in ms (0 means no timeout), or NaN after an error reply. */
 export function secondsArgument(args: Args, index: number, nowMs: number, reply: ReplyWriter): number {
+  // The usual timeout is a few whole seconds, which need no BigInt.
+  const whole = parseInteger(args.buf, args.starts[index], args.ends[index]);
+  if (whole >= 0 && whole <= MAX_USUAL_SECONDS) return whole * 1000;
   const seconds = parseLongDouble(args.buf, args.starts[index], args.ends[index]);
   if (seconds === null || seconds.range === 'nan') return refuse(reply, 'ERR timeout is not a float or out of range');
   if (seconds.range === 'infinite' && !seconds.negative) return refuse(reply, OUT_OF_RANGE);

@@ -17,6 +17,7 @@
  * Invariant 3: ENTRY_STATE has READY while the entry must be served at the end of the operation that holds the latch,
  *              and counts the waiters that also stop waiting when the key is removed (kind `group`).
  */
+import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { Args } from '../../resp/args.ts';
@@ -137,7 +138,8 @@ export class WaiterQueues {
     let at = ((h & OFFSET_MASK) << 4) + (HEADER_WORDS + args.count) * 4;
     for (let i = 0; i < args.count; i++) {
       table.setWord(h, HEADER_WORDS + i, args.length(i));
-      at += args.buf.copy(to, at, args.starts[i], args.ends[i]);
+      copyInto(to, at, args.buf, args.starts[i], args.length(i));
+      at += args.length(i);
     }
     return h;
   }

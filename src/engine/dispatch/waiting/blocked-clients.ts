@@ -412,7 +412,7 @@ export class BlockedClients implements WaitingClients {
     }
     blocked.requests = blocked.requests.filter(({ shard }) => shard !== served.droppedShard);
     const { reply } = served;
-    if (reply.subarray(0, DENIED.length).equals(DENIED)) this.logDenial(blocked);
+    if (reply[0] === DENIED[0] && reply.subarray(0, DENIED.length).equals(DENIED)) this.logDenial(blocked);
     if (served.kind === SERVED_KIND.again) this.runAgain(blocked);
     else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
     else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED), NO_COMMAND);

@@ -23,6 +23,7 @@
  *              there, is not 0.
  */
 
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from '../../../storage/keyspace/entry.ts';
@@ -175,10 +176,9 @@ export class ReadyKeys {
     const { executor } = this;
     if (this.serving || this.head === this.readyEntries.length) return;
     this.serving = true;
-    const held = by.held.slice(0, by.heldCount);
     // The command may have taken long. As in Redis, clients do not get a key that has expired meanwhile.
     executor.clockMs = this.nowMs();
-    for (const shard of held) this.latched[shard] = 1;
+    for (let i = 0; i < by.heldCount; i++) this.latched[by.held[i]] = 1;
     while (this.head < this.readyEntries.length) {
       const at = this.head++;
       const nowMs = executor.time.advance(this.readyShards[at], executor.clockMs);
@@ -186,12 +186,8 @@ export class ReadyKeys {
     }
     this.head = this.readyShards.length = this.readyEntries.length = 0;
     this.updateSettling();
-    for (const shard of held) this.latched[shard] = 0;
-    for (const shard of this.extra) {
-      this.latched[shard] = 0;
-      executor.latching.latches[shard].release();
-    }
-    this.extra.length = 0;
+    this.releaseFrom(0);
+    for (let shard = 0; shard < this.shards; shard++) this.latched[shard] = 0;
     this.serving = false;
   }
 
@@ -271,7 +267,8 @@ export class ReadyKeys {
     else if (mustWait) this.publishExpired();
     else this.run(command);
     const ranMs = this.uptimeMs() - began;
-    const own = Array.from(ctx.held.subarray(0, ctx.heldCount));
+    const own: number[] = [];
+    for (let i = 0; i < ctx.heldCount; i++) own.push(ctx.held[i]);
     const isGone = queues.drop(request, WAITERS_PER_PIECE);
     this.outgoing.push({
       worker: who.worker,
@@ -283,7 +280,7 @@ export class ReadyKeys {
       ranMs,
       shards: own,
       // A reply that is cut travels as an empty one.
-      reply: Buffer.from(reply.buf.subarray(0, reply.isCut ? 0 : reply.pos)),
+      reply: copyOf(reply.buf, 0, reply.isCut ? 0 : reply.pos),
     });
     reply.rewind(0);
     return SERVED;
