@@ -11,6 +11,7 @@
 import type { Args } from '../../resp/args.ts';
 import { type CachedCode, CodeCache } from './code-cache.ts';
 import type { LibraryFunction, LoadedLibrary, ScriptEngine } from './engine.ts';
+import { lowerCaseName, RecentNames } from './recent-names.ts';
 import { libraryName, withoutHeader } from './script-header.ts';
 import type { ScriptStore } from './script-store.ts';
 
@@ -60,6 +61,7 @@ export class LoadedLibraries {
   private readonly known = new Map<string, KnownLibrary>();
   /** The functions, by name in lower case. */
   private readonly functions = new Map<string, KnownFunction>();
+  private readonly names = new RecentNames(lowerCaseName);
   private readonly failures = new Map<string, Failure>();
   /** The known libraries whose code is in the engine. */
   private readonly compiled = new CodeCache<CachedCode>((name) => this.engine().forgetLibrary(name));
@@ -98,7 +100,7 @@ export class LoadedLibraries {
   find(args: Args, i: number): KnownFunction | undefined {
     this.sync();
     // Without this check, a name of any length would be copied to the heap.
-    return args.length(i) > this.maxNameLength ? undefined : this.functions.get(args.textPrefix(i).toLowerCase());
+    return args.length(i) > this.maxNameLength ? undefined : this.functions.get(this.names.of(args, i));
   }
 
   /** Makes the function that argument `i` names ready to run. Returns it, or the error for the client. */

@@ -1,25 +1,55 @@
 /**
- * Caches the names of the scripts that EVALSHA has called lately. Finding one by its bytes is faster than making a
- * string of them.
+ * Caches the names of the scripts and functions that clients have called lately. Comparing bytes is faster than making
+ * a string of them, and far faster than hashing the source that some clients send with every EVAL.
  */
+import { equalBytes, equalByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Args } from '../../resp/args.ts';
 
-/** The number of entries, a power of two. */
-const CAPACITY = 64;
+const INDEX_BITS = 6;
+const MAX_KEPT_BYTES = 32 * 1024;
 
-/** A small cache from the bytes of a SHA1 to its string. A name replaces the one that has the same index. */
+interface Entry {
+  readonly bytes: Buffer;
+  readonly view: DataView;
+  readonly name: string;
+}
+
+/** A small cache from the bytes of an argument to a name. An entry replaces the one that has the same index. */
 export class RecentNames {
-  private readonly bytes: (Buffer | null)[] = new Array(CAPACITY).fill(null);
-  private readonly names: string[] = new Array(CAPACITY).fill('');
+  private readonly entries = new Array<Entry | null>(1 << INDEX_BITS).fill(null);
+  private readonly views = new LastView();
+  private readonly nameOf: (bytes: Buffer) => string;
 
-  /** Returns argument `i`, a SHA1 with 40 digits, in lower case. */
-  nameOf(args: Args, i: number): string {
+  /** The result of `nameOf` must depend on the bytes only. */
+  constructor(nameOf: (bytes: Buffer) => string) {
+    this.nameOf = nameOf;
+  }
+
+  /** Returns the name for argument `i`. */
+  of(args: Args, i: number): string {
     const { buf } = args;
     const start = args.starts[i];
-    const index = (buf[start] * 7 + buf[start + 1] * 31 + buf[start + 2]) & (CAPACITY - 1);
-    const known = this.bytes[index];
-    if (known !== null && args.equals(i, known)) return this.names[index];
-    this.bytes[index] = args.bytes(i);
-    return (this.names[index] = args.text(i).toLowerCase());
+    const length = args.length(i);
+    if (length === 0 || length > MAX_KEPT_BYTES) return this.nameOf(buf.subarray(start, start + length));
+    const sample = (length << 16) ^ (buf[start + (length >> 1)] << 8) ^ buf[start + length - 1];
+    const index = Math.imul(sample, 0x9e3779b1) >>> (32 - INDEX_BITS);
+    const known = this.entries[index];
+    if (known?.bytes.length === length && this.isAt(known, buf, start)) return known.name;
+    const bytes = args.bytes(i);
+    const name = this.nameOf(bytes);
+    this.entries[index] = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, length), name };
+    return name;
   }
+
+  private isAt({ bytes, view }: Entry, buf: Buffer, start: number): boolean {
+    const { length } = bytes;
+    return length > MAX_VIEW_COPY
+      ? equalBytes(bytes, 0, buf, start, length)
+      : equalByView(view, 0, this.views.of(buf), start, length);
+  }
+}
+
+/** Returns the bytes as a string in lower case, which is how SHA1s and functions are looked up. */
+export function lowerCaseName(bytes: Buffer): string {
+  return bytes.toString('latin1').toLowerCase();
 }

@@ -9,10 +9,10 @@ const UPSTASH_FLAG = 'allow-key-locking';
 export interface ScriptHeader {
   /** False for an old script without such a line. */
   readonly exists: boolean;
-  readonly flags: ReadonlySet<string>;
+  readonly flags: readonly string[];
 }
 
-const NO_HEADER: ScriptHeader = { exists: false, flags: new Set() };
+const NO_HEADER: ScriptHeader = { exists: false, flags: [] };
 
 /** The words of a longer first line could fill the heap. */
 const MAX_HEADER_BYTES = 64 * 1024;
@@ -51,7 +51,7 @@ export function scriptHeader(source: Buffer): ScriptHeader | string {
       flags.add(flag);
     }
   }
-  return { exists: true, flags };
+  return { exists: true, flags: [...flags] };
 }
 
 /** Returns the source for the compiler: without the header, but with its line end, so that line numbers stay right. */

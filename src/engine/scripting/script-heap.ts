@@ -53,10 +53,11 @@ export class ScriptHeap {
   isOverRetained(): boolean {
     if (this.unmeasuredBytes < BYTES_PER_MEASUREMENT) return false;
     this.unmeasuredBytes = 0;
-    this.otherBytes = Math.min(this.otherBytes, heapBytes());
+    const usedBytes = heapBytes();
+    this.otherBytes = Math.min(this.otherBytes, usedBytes);
     const { maxBytes, otherBytes } = this;
     const limit = Math.max(maxBytes * RETAINED_SHARE, otherBytes + maxBytes * (1 - RETAINED_SHARE));
-    if (heapBytes() <= limit) return false;
+    if (usedBytes <= limit) return false;
     const isEnough = (): boolean => heapBytes() <= limit - BYTES_PER_MEASUREMENT * 2;
     collectUntil(isEnough);
     return !isEnough();

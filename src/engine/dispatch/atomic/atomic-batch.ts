@@ -124,6 +124,7 @@ export class AtomicBatch {
     return DONE;
   }
 
+  /** Returns true if the shard is latched, or before `latchCollected` if it is collected. */
   holds(shard: number): boolean {
     return this.latchedMark[shard] !== 0;
   }

@@ -28,5 +28,5 @@ function declaresNoWrites(runtime: ScriptRuntime, name: string, args: Args): boo
     name === 'evalsha'
       ? runtime.headerOf(shaOfArgument(args, 1))
       : scriptHeader(args.buf.subarray(args.starts[1], args.ends[1]));
-  return typeof header === 'object' && header.exists ? header.flags.has(NO_WRITES) : undefined;
+  return typeof header === 'object' && header.exists ? header.flags.includes(NO_WRITES) : undefined;
 }

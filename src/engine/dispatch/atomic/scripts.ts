@@ -24,10 +24,10 @@ import type { ServerContext, Session } from '../../api/session/session.ts';
 import { DONE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '../../scripting/engine.ts';
-import { RecentNames } from '../../scripting/recent-names.ts';
+import { lowerCaseName, RecentNames } from '../../scripting/recent-names.ts';
 import type { ScriptHeader } from '../../scripting/script-header.ts';
 import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
-import { RecentShas } from '../../scripting/script-sha.ts';
+import { scriptSha } from '../../scripting/script-sha.ts';
 import { RUNS, TEXT_BYTES } from '../../scripting/script-store.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import { countCall } from '../call-statistics.ts';
@@ -111,8 +111,8 @@ export class Scripts implements ScriptHost {
   private readonly undeclared = new Set<string>();
   private undeclaredLength = 0;
   private readonly scriptLog: ScriptLog;
-  private readonly recentNames = new RecentNames();
-  private readonly recentShas = new RecentShas();
+  private readonly shasByDigits = new RecentNames(lowerCaseName);
+  private readonly shasBySource = new RecentNames(scriptSha);
   private readonly recentKeys: RecentKeys;
   /** The call forms, by command id. */
   private readonly forms: CallForm[] = [];
@@ -220,8 +220,13 @@ export class Scripts implements ScriptHost {
       return;
     }
     // A script without declared keys begins without a latch: many such scripts use no key.
-    for (let i = 0; i < called.keys; i++) {
-      if (this.recentKeys.locate(args, FIRST_KEY + i) >= 0) atomicBatch.collectShard(args.keyShard);
+    // The scripts of a queue declare a dozen keys, of which the first few may have all shards.
+    let shardsLeft = this.executor.ctx.spaces.length;
+    for (let i = 0; i < called.keys && shardsLeft > 0; i++) {
+      const shard = this.recentKeys.locate(args, FIRST_KEY + i);
+      if (shard < 0 || atomicBatch.holds(shard)) continue;
+      atomicBatch.collectShard(shard);
+      shardsLeft--;
     }
     args.located = 0;
   }
@@ -237,19 +242,18 @@ export class Scripts implements ScriptHost {
     if (Number.isNaN(keys)) return isFunction ? BAD_KEYS : BAD_NUMBER;
     if (keys > args.count - FIRST_KEY) return TOO_MANY_KEYS;
     if (keys < 0) return NEGATIVE_KEYS;
-    if (known !== null)
-      return this.checkFlags({ name: known.name, isFunction, keys, flags: new Set(known.flags), readsOnly });
+    if (known !== null) return this.checkFlags({ name: known.name, isFunction, keys, flags: known.flags, readsOnly });
     return isSha ? this.resolveSha(args, keys, readsOnly) : this.resolveSource(args, keys, readsOnly);
   }
 
   private resolveSha(args: Args, keys: number, readsOnly: boolean): Called | string {
-    const sha = this.recentNames.nameOf(args, 1);
+    const sha = this.shasByDigits.of(args, 1);
     return this.checkHeader(sha, this.runtime.prepare(sha) ?? NO_SUCH_SCRIPT, keys, readsOnly);
   }
 
   private resolveSource(args: Args, keys: number, readsOnly: boolean): Called | string {
     const { buf, starts, ends } = args;
-    const sha = this.recentShas.of(buf, starts[1], ends[1]);
+    const sha = this.shasBySource.of(args, 1);
     const header = this.runtime.prepare(sha) ?? this.add(sha, buf.subarray(starts[1], ends[1]));
     return this.checkHeader(sha, header, keys, readsOnly);
   }
@@ -283,15 +287,15 @@ export class Scripts implements ScriptHost {
     name: string;
     isFunction: boolean;
     keys: number;
-    flags: ReadonlySet<string>;
+    flags: readonly string[];
     readsOnly: boolean;
   }): Called | string {
     const { flags, name, isFunction, keys } = asked;
-    const mayWrite = !flags.has('no-writes');
-    const ignoresMemory = flags.has('allow-oom') || !mayWrite;
-    if (this.executor.ctx.splitsBySlot && flags.has('no-cluster')) return NO_CLUSTER;
+    const mayWrite = !flags.includes('no-writes');
+    const ignoresMemory = flags.includes('allow-oom') || !mayWrite;
+    if (this.executor.ctx.splitsBySlot && flags.includes('no-cluster')) return NO_CLUSTER;
     if (asked.readsOnly && mayWrite) return WRITES_IN_RO;
-    const staleFlag = flags.has('allow-stale') ? FLAG.stale : 0;
+    const staleFlag = flags.includes('allow-stale') ? FLAG.stale : 0;
     const refusal = mayWrite
       ? refuseByFlags(FLAG.write | staleFlag, this.facts, this.stateBits())
       : refuseStale(staleFlag, this.stateBits());
@@ -299,7 +303,7 @@ export class Scripts implements ScriptHost {
     if (!ignoresMemory && this.facts.overMemory()) return OOM_SCRIPT;
     const growthRefusal = ignoresMemory ? null : this.facts.refuseGrowth();
     if (growthRefusal !== null) return growthRefusal;
-    return { name, isFunction, keys, mayWrite, ignoresMemory, crossesSlots: flags.has('allow-cross-slot-keys') };
+    return { name, isFunction, keys, mayWrite, ignoresMemory, crossesSlots: flags.includes('allow-cross-slot-keys') };
   }
 
   /**
