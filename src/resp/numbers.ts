@@ -103,7 +103,8 @@ export function parseFloatStrict(buf: Buffer, start: number, end: number): numbe
   const first = buf[i];
   if (first === MINUS || first === PLUS) i++;
   const negative = first === MINUS;
-  // Up to 15 digits with at most one point are exact, so only the division rounds.
+  // Up to 15 digits with at most one point are exact, so only the division rounds. So are whole numbers below 2^53,
+  // such as times in microseconds.
   let mantissa = 0;
   let digits = 0;
   let point = -1;
@@ -119,7 +120,7 @@ export function parseFloatStrict(buf: Buffer, start: number, end: number): numbe
       break;
     }
   }
-  if (i === end && digits > 0 && digits <= 15) {
+  if (i === end && digits > 0 && (digits <= 15 || (point < 0 && Number.isSafeInteger(mantissa)))) {
     const decimals = point < 0 ? 0 : end - 1 - point;
     const value = mantissa / POWERS_OF_TEN[decimals];
     return negative ? -value : value;

@@ -48,7 +48,9 @@ function arrayPart(counts: readonly number[], total: number): { size: number; us
   let used = 0;
   for (let i = 0, size = 1; size >> 1 < total; i++, size *= 2) {
     used += counts[i]!;
-    if (counts[i]! > 0 && used > size >> 1) Object.assign(best, { size, used });
+    if (counts[i] === 0 || used <= size >> 1) continue;
+    best.size = size;
+    best.used = used;
   }
   return best;
 }

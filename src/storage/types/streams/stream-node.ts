@@ -277,7 +277,7 @@ export class StreamNodes extends CompactList {
 
   /** Appends the 64-bit difference (high, low) - (baseHigh, baseLow). */
   private putDifference(node: number, high: number, low: number, baseHigh: number, baseLow: number): void {
-    if (high === baseHigh && low >= baseLow) {
+    if (high === baseHigh) {
       this.putInteger(node, low - baseLow);
       return;
     }
