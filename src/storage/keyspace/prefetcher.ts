@@ -41,7 +41,10 @@ export class Prefetcher {
   private readonly hashes: Int32Array;
   private readonly buckets: Int32Array;
   private count = 0;
-  /** The sum of what was read. It is public so that the compiler keeps the loads. */
+  /**
+   * The XOR of what was read: a sum would overflow some day, and V8 would drop the code of all callers. It is public so
+   * that the compiler keeps the loads.
+   */
   seen = 0;
 
   /** `add` calls `run` by itself when `maxKeys` keys are waiting. */
@@ -70,7 +73,7 @@ export class Prefetcher {
     for (let i = 0; i < count; i++) {
       const bucket = buckets[i];
       const words = spaces[i].arena.i32[bucket >>> SEGMENT_SHIFT];
-      if (words !== undefined) seen += words[(bucket & OFFSET_MASK) << 2];
+      if (words !== undefined) seen ^= words[(bucket & OFFSET_MASK) << 2];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
     // This loop has only loads, so they run in parallel. It reads the second half of the line, as an entry may reach
@@ -78,7 +81,7 @@ export class Prefetcher {
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       const words = spaces[i].arena.i32[entry >>> SEGMENT_SHIFT];
-      if (words !== undefined) seen += words[((entry & OFFSET_MASK) << 2) + LINE_WORDS / 2];
+      if (words !== undefined) seen ^= words[((entry & OFFSET_MASK) << 2) + LINE_WORDS / 2];
     }
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
@@ -90,10 +93,10 @@ export class Prefetcher {
       if ((meta & NOT_STRING) !== 0) {
         buckets[i] = words[at + WORD_VALUE];
         structures++;
-      } else if ((meta & LARGE) === 0) seen += touchValue(words, at, meta);
+      } else if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
     }
-    if (structures > 0) seen += this.touchStructures(count);
-    this.seen = seen | 0;
+    if (structures > 0) seen ^= this.touchStructures(count);
+    this.seen = seen;
   }
 
   /** Loads the roots of structures, which `buckets` holds at this point (0 for strings). */
@@ -105,7 +108,7 @@ export class Prefetcher {
       const words = spaces[i].arena.i32[root >>> SEGMENT_SHIFT];
       if (root === 0 || words === undefined) continue;
       const at = (root & OFFSET_MASK) << 2;
-      seen += words[at] + words[at + LINE_WORDS];
+      seen ^= words[at] ^ words[at + LINE_WORDS];
     }
     return seen;
   }
