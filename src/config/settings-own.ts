@@ -67,7 +67,7 @@ export const OWN_SETTINGS = [
     'io-backend',
     ['auto', 'uring', 'node'],
     'auto',
-    'How clients without TLS are read and written. uring = by io_uring, which needs Node.js 26 and Linux 6.1; node = by Node.js; auto = uring where it works.',
+    'How clients are read and written. uring = by io_uring, which needs Node.js 26 and Linux 6.1; node = by Node.js; auto = uring where it works.',
     { atStart: true, implemented: true },
   ),
   choice(

@@ -5,14 +5,16 @@
 import { runInThisContext } from 'node:vm';
 
 type Parameter = 'int32' | 'uint64';
+type Returned = Parameter | 'void';
 type Foreign<Result = number> = (...args: (number | bigint)[]) => Result;
 
 interface Ffi {
   DynamicLibrary: new (
     path: string | null,
-  ) => { getFunction<Result>(name: string, signature: { return: Parameter; arguments: Parameter[] }): Foreign<Result> };
+  ) => { getFunction<Result>(name: string, signature: { return: Returned; arguments: Parameter[] }): Foreign<Result> };
   getRawPointer(bytes: Uint8Array): bigint;
   toArrayBuffer(address: bigint, bytes: number, copies: boolean): ArrayBuffer;
+  toString(address: bigint): string | null;
   getCurrentEventLoop(): bigint;
 }
 
@@ -61,6 +63,10 @@ export interface Libc {
   /** See malloc_trim(3). It is null for C libraries other than glibc. */
   readonly mallocTrim: ((keptBytes: bigint) => number) | null;
   systemCalls(): SystemCalls;
+  /** Returns another function that the program exports. Throws if it has none of this name. */
+  foreign<Result>(result: Returned, name: string, types: Parameter[]): Foreign<Result>;
+  /** Returns a copy of the C string at this address. */
+  textAt(address: bigint): string;
 }
 
 let loaded: Libc | null | undefined;
@@ -82,6 +88,8 @@ function load(): Libc | null {
       madvise: open('madvise', 'uint64', 'uint64', 'int32'),
       mallocTrim: ifPresent(() => open('malloc_trim', 'uint64')),
       systemCalls: () => systemCalls(ffi),
+      foreign: (result, name, types) => foreign(ffi, result, name, types),
+      textAt: (address) => ffi.toString(address) ?? '',
     };
   } catch {
     // The permission model, or a policy against executable memory, forbids foreign calls. INFO reports the consequence.
@@ -90,10 +98,10 @@ function load(): Libc | null {
 }
 
 /**
- * Null names the program itself, which has the symbols of libuv, and of glibc or musl. A library object takes one
- * signature per symbol.
+ * Null names the program itself, which has the symbols of libuv and OpenSSL, and of glibc or musl. A library object
+ * takes one signature per symbol.
  */
-function foreign<Result>(ffi: Ffi, result: Parameter, name: string, types: Parameter[]): Foreign<Result> {
+function foreign<Result>(ffi: Ffi, result: Returned, name: string, types: Parameter[]): Foreign<Result> {
   return new ffi.DynamicLibrary(null).getFunction(name, { return: result, arguments: types });
 }
 

@@ -101,6 +101,8 @@ export interface InfoSource {
   readonly configFile: string;
   /** The name of this thread's transport. */
   readonly ioBackend: string;
+  /** Returns what encrypts new connections of tls-port: `openssl`, `node`, or `none` without that port. */
+  tlsBackend(): string;
   /** The slower ways that this thread takes because the runtime lacks a private part of Node.js. */
   readonly nodeFallbacks: ReadonlySet<string>;
   readonly pid: number;

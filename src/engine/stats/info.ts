@@ -75,6 +75,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('io_threads_active', 0);
   fields.add('availability_zone', source.settings.text('availability-zone'));
   fields.add('io_backend', source.ioBackend);
+  fields.add('tls_backend', source.tlsBackend());
   fields.add('node_fallbacks', [...source.nodeFallbacks].sort().join(',') || 'none');
   const { shutdownMs } = source.replication;
   if (shutdownMs !== 0) fields.add('shutdown_in_milliseconds', Math.max(shutdownMs - source.monotonicMs(), 0));
@@ -107,6 +108,7 @@ function clients(source: InfoSource, fields: InfoFields): void {
   fields.add('paused_actions', pause.endMs === 0 ? 'none' : pause.all ? 'all' : 'write');
   fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.monotonicMs()));
   fields.add('fixed_clients', source.counters.sum('fixedConnections'));
+  fields.add('openssl_connections', source.counters.sum('sslConnections'));
   fields.add('serving_workers', source.counters.sum('servingWorkers'));
   for (const worker of source.owners.running()) {
     fields.add(`worker${worker}_clients`, source.clients.countOf(worker));

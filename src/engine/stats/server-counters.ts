@@ -10,6 +10,7 @@ import type { Counters } from '../../../native-free-shm/sync/counters.ts';
  */
 export const KEPT_COUNTERS: readonly string[] = [
   'fixedConnections',
+  'sslConnections',
   'servingWorkers',
   'changes',
   'scriptHeapBytes',
@@ -44,6 +45,7 @@ export const COUNTER_NAMES = [
   'ownerCommands',
   'connectionMoves',
   'fixedConnections',
+  'sslConnections',
   'servingWorkers',
   'outputLimitDisconnections',
   'inputLimitDisconnections',

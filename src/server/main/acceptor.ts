@@ -31,6 +31,7 @@ import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory
 import { NOTICES, SocketPassage, socketWay } from '../net/passage/socket-passage.ts';
 import { readerWorks } from '../net/socket-adoption.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
+import { openSslError } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
 import { CommitLogKeeper } from '../persistence/commit-log-keeper.ts';
@@ -121,6 +122,8 @@ export class Acceptor {
   /** The highest thread number, that of the journal thread. */
   private readonly threads: number;
   private readonly startedMs: number;
+  /** See ThreadStart. It is set at the start. */
+  private usesUring = false;
 
   /** The workers in `workerLinks` are already loading their modules, and wait for their memory. */
   constructor({ loaded, commands, starts, unused }: PreparedStart, workerLinks: readonly WorkerLink[], host: Host) {
@@ -259,6 +262,7 @@ export class Acceptor {
       counters: counters.own(workers),
       serving: () => this.router.serving,
       canMove: () => this.router.canMove,
+      movesTls: () => this.usesUring && openSslError() === null,
       movableClients: () => this.clientRecords.count() - counters.sum('fixedConnections'),
       askForWorkers: (count) => this.pool.askFor(count),
       isOpen: () => {
@@ -321,7 +325,8 @@ export class Acceptor {
     if (!staticReader) log.line('notice', 'Connections are read through plain data events');
     // A socket with `data` events may hold bytes that it has read.
     this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
-    const usesUring = startup.choosesUring();
+    const usesUring = (this.usesUring = startup.choosesUring());
+    if (usesUring) startup.probeOpenSsl();
     await this.listen();
     for (const part of featureParts) await part.beforeLoad?.();
     // This comes after listening, because if the port is taken, the pid file may be that of the other server.

@@ -52,6 +52,8 @@ export interface NewConnectionsDeps {
   serving: () => number;
   /** See ConnectionRouter.canMove. */
   canMove: () => boolean;
+  /** Returns true if connections of tls-port can move whenever plain ones can. */
+  movesTls: () => boolean;
   /** Returns the number of clients whose connections can move. */
   movableClients: () => number;
   /** See WorkerPool.askFor. */
@@ -112,12 +114,16 @@ export class NewConnections {
     this.deps.send(worker, socket, port, nodePort);
   }
 
-  /** Keeps a connection that cannot move, if a worker starts for it. Returns false if it need not wait. */
+  /**
+   * Keeps a connection that cannot move or needs a handshake, if a worker starts for it. Returns false if it need not
+   * wait.
+   */
   private holdForNewWorker(socket: net.Socket, port: PortKind): boolean {
-    const { canMove, askForWorkers, access, clock } = this.deps;
+    const { canMove, movesTls, askForWorkers, access, clock } = this.deps;
     if (port === 'tcp' && canMove()) return false;
+    const forLoad = port === 'tls' && canMove() && movesTls() ? 1 : this.workersForFixed(1);
     // A worker in a slow script cannot take such a connection, which may bring SCRIPT KILL.
-    const workers = Math.max(this.workersForFixed(1), this.awake().length === 0 ? access.owners.inService + 1 : 1);
+    const workers = Math.max(forLoad, this.awake().length === 0 ? access.owners.inService + 1 : 1);
     if (!askForWorkers(workers)) return false;
     this.held.push({ socket, port, workers, sinceMs: clock.uptimeMs() });
     return true;
@@ -187,7 +193,7 @@ export class NewConnections {
 
   /**
    * Returns the worker with the fewest open connections among the first that are not stuck, or among all if all are
-   * stuck. Only plain connections can move when the load grows, so the others go to all workers.
+   * stuck. Only plain connections can always move when the load grows, so the others go to all workers.
    */
   private choose(port: PortKind): number {
     const awake = this.awake();

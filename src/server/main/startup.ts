@@ -12,6 +12,7 @@ import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
 import { TruncatedError } from '../../storage/files/recovery.ts';
 import { mayHaveUring, uringError } from '../net/io-backend.ts';
+import { openSslError } from '../net/tls/ssl-server.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { isDaemon } from './daemon.ts';
@@ -72,6 +73,12 @@ export class Startup {
     if (wanted === 'uring') this.fatal(`io-backend uring is not possible: ${error}`);
     this.log.line('notice', `Clients are served without io_uring: ${error}`);
     return false;
+  }
+
+  /** Says in the log if TLS clients cannot use the io_uring that the others have. */
+  probeOpenSsl(): void {
+    const error = this.settings.number('tls-port') === 0 ? null : openSslError();
+    if (error !== null) this.log.line('notice', `TLS clients are served without io_uring: ${error}`);
   }
 
   writePidFile(): void {

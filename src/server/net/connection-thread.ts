@@ -14,6 +14,7 @@ import type { Connection } from './connection.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import type { InputBuffers } from './input-buffers.ts';
 import type { Outbox } from './outbox.ts';
+import type { ReleasedSocket } from './transport.ts';
 
 /** What the connections of a worker share. */
 export interface ConnectionThread {
@@ -33,7 +34,7 @@ export interface ConnectionThread {
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
   readonly loadMeter: { recordBatch(connection: Connection, ms: number): void };
   /** Sends a connection to worker `to`, with its unparsed input. Called instead of `forget`. */
-  sendAway(session: Session, handle: object, input: Uint8Array, to: number): void;
+  sendAway(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void;
   /** Returns the monotonic time in ms, and brings `limits` up to date. */
   readClock(): number;
   /** Called once when the connection has closed. */

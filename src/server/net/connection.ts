@@ -584,7 +584,7 @@ export class Connection implements Peer, OutputOwner {
     this.recordSizes();
     this.output.closed = true;
     session.peer = null;
-    this.thread.sendAway(session, released.handle, unparsed, destination);
+    this.thread.sendAway(session, released, unparsed, destination);
   }
 
   /** Takes the input that the previous worker has not run. */

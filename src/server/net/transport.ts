@@ -3,6 +3,7 @@
  * io_uring (uring-transport.ts).
  */
 import type { Socket } from 'node:net';
+import type { MovingTls } from '../threads/routing-messages.ts';
 import type { OutputWriter } from './local-socket.ts';
 import { releaseHandle } from './node-internals/handles.ts';
 import { type ByteSink, isEncrypted, readNow } from './socket-adoption.ts';
@@ -43,16 +44,18 @@ export interface Transport {
 export interface ReleasedSocket {
   readonly handle: object;
   readonly input: readonly Uint8Array[];
+  readonly tls?: MovingTls;
 }
 
 /** The socket of a client, as its connection uses it. Node.js reads and writes it. */
 export class ClientSocket {
-  protected readonly socket: Socket;
+  readonly socket: Socket;
 
   constructor(socket: Socket) {
     this.socket = socket;
   }
 
+  /** True if node:tls encrypts it. */
   get isEncrypted(): boolean {
     return isEncrypted(this.socket);
   }

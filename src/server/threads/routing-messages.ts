@@ -1,5 +1,6 @@
 /** Messages that move open connections between workers (src/server/main). */
 import type { ClientStates } from '../../engine/api/session/client-state.ts';
+import type { SslInTransit } from '../../env/ssl-connection.ts';
 
 /** The destination that lets the acceptor choose the worker. */
 export const ANY_WORKER = -1;
@@ -38,11 +39,21 @@ export interface MovingClient {
   readonly session: PackedSession;
   /** Commands that were read and have not run. */
   readonly input: Uint8Array;
+  readonly tls?: MovingTls;
+}
+
+/** The TLS of such a connection. The next worker must take it over, or it is never freed. */
+export interface MovingTls {
+  readonly ssl: SslInTransit;
+  /** Bytes that were read and are not decrypted. They follow `input`. */
+  readonly records: Uint8Array;
 }
 
 export interface PackedSession {
   readonly id: number;
   readonly userNumber: number;
+  /** The number of Session.certifiedUser, or null. */
+  readonly certifiedNumber: number | null;
   /** The plain fields of the Session. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** The fields of each ClientState. */

@@ -15,8 +15,11 @@ import { socketFd, socketOf } from '../net/node-internals/handles.ts';
 import { packSession, unpackSession } from '../net/passage/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
 import { logInByCertificate } from '../net/tls/certificate-user.ts';
+import type { EstablishedSsl } from '../net/tls/ssl-handshake.ts';
+import type { SslServer } from '../net/tls/ssl-server.ts';
+import { refuseEncrypted, SslSocket } from '../net/tls/ssl-socket.ts';
 import type { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
-import type { ClientSocket, Transport } from '../net/transport.ts';
+import type { ClientSocket, ReleasedSocket, Transport } from '../net/transport.ts';
 import type { MovingClient } from '../threads/routing-messages.ts';
 import type { WorkerPart } from './worker-part.ts';
 
@@ -28,7 +31,8 @@ export interface WorkerClientsDeps {
   thread: ConnectionThread;
   transport: Transport;
   handshakes: TlsHandshakes;
-  /** True if plain TCP connections can move to other workers. */
+  sslServer: SslServer;
+  /** True if TCP connections can move to other workers, except for those of node:tls. */
   canMove: boolean;
   /** Called when a TCP connection of this worker has ended. */
   finished: () => void;
@@ -55,23 +59,33 @@ export class WorkerClients {
     this.records = deps.server.clients;
   }
 
-  /** Takes over a new socket. `unixPath` is the path of a Unix socket, or '' for TCP. See Session for `nodePort`. */
-  adopt(socket: Socket, unixPath: string, nodePort = -1): void {
-    const { server, thread, transport, finished } = this.deps;
+  /**
+   * Takes over a new socket, and its `tls` if that is not of node:tls. `unixPath` is the path of a Unix socket, or ''
+   * for TCP. See Session for `nodePort`.
+   */
+  adopt(socket: Socket, unixPath: string, nodePort = -1, tls: EstablishedSsl | null = null): void {
+    const { server, thread, finished } = this.deps;
     const isUnixSocket = unixPath !== '';
     // The acceptor has checked TCP connections.
     const isTooMany = isUnixSocket && this.records.count() >= server.settings.number('maxclients');
     const session = isTooMany ? null : this.newSession(socket, unixPath);
     if (session === null) {
       thread.counters[COUNTER.connectionsRejected]++;
-      refuseTooMany(socket);
+      if (tls === null) refuseTooMany(socket);
+      else refuseEncrypted(socket, tls.ssl);
       if (!isUnixSocket) finished();
       return;
     }
     session.nodePort = nodePort;
-    session.isTls = 'encrypted' in socket;
-    if (session.isTls) logInByCertificate(session, socket as TLSSocket);
-    transport.adopt(socket, (adopted) => this.connect(adopted, session));
+    session.isTls = tls !== null || 'encrypted' in socket;
+    if (session.isTls) logInByCertificate(session, tls?.ssl ?? (socket as TLSSocket));
+    this.serve(socket, session, tls);
+  }
+
+  private serve(socket: Socket, session: Session, tls: EstablishedSsl | null): void {
+    const { transport, thread } = this.deps;
+    const connect = (adopted: ClientSocket): Connection => this.connect(adopted, session);
+    transport.adopt(socket, tls === null ? connect : (below) => new SslSocket(below, tls, thread.host, connect));
   }
 
   /**
@@ -141,8 +155,12 @@ export class WorkerClients {
 
   /** Adopts a new TCP connection after its TLS handshake. */
   beginTls(socket: Socket, nodePort: number): void {
-    const { handshakes, finished } = this.deps;
-    handshakes.begin(socket, { onSecure: (secure) => this.adopt(secure, '', nodePort), onFailure: finished });
+    const { handshakes, sslServer, finished } = this.deps;
+    handshakes.beginClient(socket, sslServer, {
+      onSecure: (secure) => this.adopt(secure, '', nodePort),
+      onEstablished: (below, tls) => this.adopt(below, '', nodePort, tls),
+      onFailure: finished,
+    });
   }
 
   /** Called when a connection has closed. */
@@ -172,21 +190,21 @@ export class WorkerClients {
   }
 
   /** Forgets a connection that moves, and returns what its next worker needs. */
-  pack(session: Session, handle: object, input: Uint8Array): MovingClient {
+  pack(session: Session, { handle, tls }: ReleasedSocket, input: Uint8Array): MovingClient {
     this.connections.delete(session.id);
     for (const state of session.stateList) state.close();
-    return { handle, session: packSession(session), input };
+    return { handle, session: packSession(session), input, tls };
   }
 
   /** Takes over a connection from another worker. */
-  unpack({ handle, session: packed, input }: MovingClient): void {
-    const { server, thread, transport } = this.deps;
+  unpack({ handle, session: packed, input, tls }: MovingClient): void {
+    const { server, thread, sslServer } = this.deps;
     const session = unpackSession(server, packed);
     for (const part of this.deps.featureParts) part.restoreClient?.(session, packed.states);
     const socket = socketOf(handle, { pauseOnCreate: true });
     this.records.takeOver(session.record, socketFd(socket));
     thread.counters[COUNTER.connectionMoves]++;
-    transport.adopt(socket, (adopted) => this.connect(adopted, session));
+    this.serve(socket, session, tls ? { ssl: sslServer.takeOver(tls.ssl), records: Buffer.from(tls.records) } : null);
     const connection = this.connections.get(session.id)!;
     if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
     if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));

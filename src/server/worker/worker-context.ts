@@ -52,6 +52,7 @@ export function workerContext(
     ...waiting,
     ...identity,
     ioBackend: worker.transport.name,
+    tlsBackend: () => tlsBackend(worker),
     nodeFallbacks: fallbacksInUse,
     settings: worker.settings,
     commands: worker.commands,
@@ -108,4 +109,9 @@ export function workerContext(
     monotonicMs,
     wakeWorker: (other) => access.wakeWorker(other),
   };
+}
+
+function tlsBackend({ settings, sslServer }: WorkerThread): string {
+  if (settings.number('tls-port') === 0) return 'none';
+  return sslServer.serves(settings.text('tls-auth-clients')) ? 'openssl' : 'node';
 }

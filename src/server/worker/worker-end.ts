@@ -20,6 +20,7 @@ export function endIfIdle(worker: WorkerThread): void {
   access.heartbeats.markIdle(start.thread);
   worker.doorbell.close();
   worker.transport.close();
+  worker.sslServer.close();
   control.send({ kind: 'retired', ends: true });
   host.exit(0, '');
 }

@@ -18,7 +18,7 @@ import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
 import { ScriptStore } from '../../engine/scripting/script-store.ts';
 import { CLIENT_FLAG, ClientRecords } from '../../engine/stats/client-records.ts';
 import { LatencyEvents } from '../../engine/stats/latency-events.ts';
-import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
+import { COUNTER, COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { hidesUserData, REDACTED } from '../../engine/stats/user-data.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { quickRandom32 } from '../../env/random.ts';
@@ -37,9 +37,10 @@ import { LoadMeter } from '../net/load-meter.ts';
 import { Outbox } from '../net/outbox.ts';
 import { receiveSockets } from '../net/passage/socket-arrivals.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
+import { SslServer } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
-import type { Transport, TurnListener } from '../net/transport.ts';
+import type { ReleasedSocket, Transport, TurnListener } from '../net/transport.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
@@ -103,6 +104,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   readonly outbox: Outbox;
   readonly clients: WorkerClients;
   readonly handshakes: TlsHandshakes;
+  readonly sslServer: SslServer;
   readonly loadMeter: LoadMeter;
   readonly slowScripts: SlowScriptPoller;
   readonly replication: StreamLog;
@@ -238,12 +240,19 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       store: new TlsStore(start.tls),
       log: (text) => control.logAt('warning', text),
     });
+    this.sslServer = new SslServer({
+      usesUring: start.usesUring,
+      store: new TlsStore(start.tls),
+      census: (change) => (this.counters[COUNTER.sslConnections] += change),
+      warn,
+    });
     this.clients = new WorkerClients({
       canMove: start.movesConnections,
       server,
       thread: this,
       transport,
       handshakes: this.handshakes,
+      sslServer: this.sslServer,
       finished: () => this.countFinished(),
       featureParts: this.featureParts,
     });
@@ -365,8 +374,8 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.clients.forget(session);
   }
 
-  sendAway(session: Session, handle: object, input: Uint8Array, to: number): void {
-    const client = this.clients.pack(session, handle, input);
+  sendAway(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void {
+    const client = this.clients.pack(session, socket, input);
     this.control.send({ kind: 'client-leaves', from: this.start.worker, to, client }, [client.handle]);
   }
 

@@ -355,6 +355,7 @@ export class InProcess {
       executablePath: '/usr/bin/skein',
       configFile: '',
       ioBackend: 'node',
+      tlsBackend: () => 'none',
       nodeFallbacks: new Set(),
       pid: 1,
       control: { ...NO_CONTROL, ...options.control },

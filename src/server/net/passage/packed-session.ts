@@ -11,6 +11,7 @@ export function packSession(session: Session): PackedSession {
   return {
     id: session.id,
     userNumber: session.user.number,
+    certifiedNumber: session.certifiedUser?.number ?? null,
     fields: plainFields(session),
     states: Object.fromEntries(states),
   };
@@ -24,9 +25,11 @@ function plainFields(object: object): Record<string, unknown> {
  * Rebuilds a session on its new worker. If its user was deleted meanwhile, the session is not authenticated and must be
  * closed.
  */
-export function unpackSession(server: ServerContext, { id, userNumber, fields }: PackedSession): Session {
+export function unpackSession(server: ServerContext, packed: PackedSession): Session {
+  const { id, userNumber, certifiedNumber, fields } = packed;
   server.users.sync();
   const session = Object.assign(new Session(server, id), fields);
+  if (certifiedNumber !== null) session.certifiedUser = server.users.withNumber(certifiedNumber);
   const user = server.users.withNumber(userNumber);
   if (user !== null) session.user = user;
   else {

@@ -1,9 +1,12 @@
 /** The setting tls-auth-clients-user: a client's certificate names its user. */
-import type { TLSSocket } from 'node:tls';
+import { X509Certificate } from 'node:crypto';
+import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { logIn } from '../../../engine/api/session/authentication.ts';
 import { recordRefusal } from '../../../engine/api/session/refusals.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
+import { SslConnection } from '../../../env/ssl-connection.ts';
 import { certificateError } from '../node-internals/tls-accepting.ts';
+import { tlsLibrary } from './tls-library.ts';
 
 const URI = 'URI:';
 
@@ -11,17 +14,27 @@ const URI = 'URI:';
  * Logs a new session in as the first enabled user that its certificate names. If there is none, it stays the default
  * user's, and ACL LOG says so.
  */
-export function logInByCertificate(session: Session, socket: TLSSocket): void {
+export function logInByCertificate(session: Session, tls: TLSSocket | SslConnection): void {
   const { settings, users } = session.server;
   const field = settings.text('tls-auth-clients-user');
-  // The handshake may have passed without a valid certificate (tls-auth-clients).
-  if (field === 'off' || certificateError(socket)) return;
-  const { subject, subjectaltname } = socket.getPeerCertificate();
+  const certificate = field === 'off' ? null : validCertificate(tls);
+  if (certificate === null) return;
+  const { subject, subjectaltname } = certificate;
   const texts = field === 'CN' ? [subject?.CN ?? []].flat().slice(0, 1) : urisOf(subjectaltname ?? '');
   const names = texts.map((text) => Buffer.from(text).toString('latin1'));
   const user = names.map((name) => users.find(name)).find((one) => one?.isOn);
   if (user) logIn(session, (session.certifiedUser = user));
   else if (names.length > 0) recordRefusal(session, 'tls-cert', '', false, names[0]);
+}
+
+/** Returns null if the handshake has passed without a valid certificate (tls-auth-clients). */
+function validCertificate(tls: TLSSocket | SslConnection): PeerCertificate | null {
+  if (!(tls instanceof SslConnection)) return certificateError(tls) ? null : tls.getPeerCertificate();
+  const bytes = tls.certificate();
+  if (bytes === null) return null;
+  // `toLegacyObject` would load the parts of node:tls in an order that leaves it without some functions for good.
+  tlsLibrary();
+  return new X509Certificate(bytes).toLegacyObject();
 }
 
 /**

@@ -15,8 +15,12 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { SettingName } from '../../../config/settings-table.ts';
 import { addressText } from '../../../env/addresses.ts';
 import type { Host, Timer } from '../../../env/host.ts';
+import type { SslConnection } from '../../../env/ssl-connection.ts';
 import { acceptTls, certificateError } from '../node-internals/tls-accepting.ts';
+import { continueHandshake, DISCONNECTED, type EstablishedSsl, unreadSocket } from './ssl-handshake.ts';
+import type { SslServer } from './ssl-server.ts';
 import { tlsLibrary } from './tls-library.ts';
+import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
 /** One iteration starts handshakes for this long, and at least one. */
@@ -37,6 +41,21 @@ export interface TlsSink {
   onFailure(): void;
 }
 
+export interface ClientTlsSink extends TlsSink {
+  /** Takes over a paused socket, and the TLS that OpenSSL has established on it. */
+  onEstablished(socket: Socket, established: EstablishedSsl): void;
+}
+
+/** A handshake that has not ended. */
+interface Attempt {
+  readonly raw: Socket;
+  /** Ends it with success. Returns false if it has ended before. */
+  done(): boolean;
+  fail(reason: string): void;
+  /** `fail` frees it. */
+  ssl: SslConnection | null;
+}
+
 /** Runs the server side of the TLS handshakes of one thread, a few per event loop iteration. */
 export class TlsHandshakes {
   private readonly deps: TlsHandshakesDeps;
@@ -55,49 +74,79 @@ export class TlsHandshakes {
     });
   }
 
-  /** Starts TLS on a new, paused socket, and reports the outcome to `sink`. */
+  /** Starts TLS by node:tls on a new, paused socket, and reports the outcome to `sink`. */
   begin(raw: Socket, sink: TlsSink, authSetting: SettingName = 'tls-auth-clients'): void {
+    this.enqueue(raw, sink, (attempt) => this.shakeByNode(attempt, sink, authSetting));
+  }
+
+  /** Works like `begin` for a client of tls-port, which gets its TLS from `server` if that is possible. */
+  beginClient(raw: Socket, server: SslServer, sink: ClientTlsSink): void {
+    this.enqueue(raw, sink, (attempt) => {
+      attempt.ssl = server.accept(this.deps.settings.text('tls-auth-clients'));
+      if (attempt.ssl === null) this.shakeByNode(attempt, sink, 'tls-auth-clients');
+      else this.shakeByOpenSsl(attempt, attempt.ssl, sink);
+    });
+  }
+
+  /** Watches a socket until its handshake has ended, and calls `shake` when that may begin. */
+  private enqueue(raw: Socket, sink: TlsSink, shake: (attempt: Attempt) => void): void {
     const { host, settings, log } = this.deps;
     const addr = addressText(raw.remoteAddress, raw.remotePort);
     const laddr = addressText(raw.localAddress, raw.localPort);
-    let isDone = false;
     const done = (): boolean => {
-      if (isDone) return false;
       timer.close();
-      this.open.delete(raw);
-      return (isDone = true);
+      return this.open.delete(raw);
     };
     const fail = (reason: string): void => {
       if (!done()) return;
       log(`Error accepting a client connection: ${reason} (addr=${addr} laddr=${laddr})`);
+      attempt.ssl?.free();
       raw.destroy();
       sink.onFailure();
     };
+    const attempt: Attempt = { raw, done, fail, ssl: null };
     const seconds = Math.min(settings.number('timeout') || MAX_SECONDS, MAX_SECONDS);
     const timer: Timer = host.after(seconds * 1000, () => fail(`no TLS handshake within ${seconds} seconds`));
     this.open.add(raw);
     raw.on('error', () => raw.destroy());
-    const disconnected = (): void => fail('the client has disconnected during the TLS handshake');
-    raw.on('close', disconnected);
-    // The client has closed its side before its handshake began.
-    raw.once('end', disconnected);
-    const shake = (): void => {
-      if (isDone || raw.destroyed) return;
-      const socket = this.secure(raw, settings.text(authSetting), fail);
-      socket.once('end', disconnected);
-      const onSecure = (): void => {
-        const refusal = this.refusalOf(socket, settings.text(authSetting));
-        if (refusal !== null) fail(refusal);
-        else if (done()) sink.onSecure(socket);
-      };
-      socket.once('secure', host.guard(onSecure, undefined));
+    raw.on('close', () => fail(DISCONNECTED));
+    // The client has closed its side before its handshake was done.
+    raw.once('end', () => fail(DISCONNECTED));
+    const start = (): void => {
+      if (!raw.destroyed) shake(attempt);
     };
     const onReadable = (): void => {
       // A 'readable' event without bytes means that the client has closed its side.
       if (raw.readableLength === 0) raw.destroy();
-      else if (this.queue.push(shake) === 1) host.soon(this.startSome);
+      else if (this.queue.push(start) === 1) host.soon(this.startSome);
     };
     raw.once('readable', host.guard(onReadable, undefined));
+  }
+
+  private shakeByNode({ raw, done, fail }: Attempt, sink: TlsSink, authSetting: SettingName): void {
+    const { host, settings } = this.deps;
+    const socket = this.secure(raw, settings.text(authSetting), fail);
+    socket.once('end', () => fail(DISCONNECTED));
+    const onSecure = (): void => {
+      const refusal = this.refusalOf(socket, settings.text(authSetting));
+      if (refusal !== null) fail(refusal);
+      else if (done()) sink.onSecure(socket);
+    };
+    socket.once('secure', host.guard(onSecure, undefined));
+  }
+
+  private shakeByOpenSsl({ raw, done, fail }: Attempt, ssl: SslConnection, sink: ClientTlsSink): void {
+    const { host, settings } = this.deps;
+    const onDone = (established: EstablishedSsl): void => {
+      // OpenSSL has checked the certificate by the mode in which the handshake began, which may have changed.
+      if (settings.text('tls-auth-clients') === 'yes' && !ssl.isCertified) fail('the client has no certificate');
+      else if (!raw.destroyed && done()) sink.onEstablished(unreadSocket(raw), established);
+    };
+    const step = (): void => {
+      if (!raw.destroyed) continueHandshake(raw, ssl, { onDone, onFailure: fail });
+    };
+    raw.on('readable', host.guard(step, undefined));
+    step();
   }
 
   /**
@@ -118,19 +167,13 @@ export class TlsHandshakes {
 
   private secure(raw: Socket, mode: string, fail: (reason: string) => void): TLSSocket {
     raw.allowHalfOpen = true;
-    const socket = acceptTls(raw, {
-      secureContext: this.contextFor(mode),
-      requestCert: mode !== 'no',
-      rejectUnauthorized: mode === 'yes',
-    });
+    const { requestCert, rejectUnauthorized } = clientAuthOptions(mode);
+    const socket = acceptTls(raw, { secureContext: this.contextFor(mode), requestCert, rejectUnauthorized });
     socket.on('error', (error) => fail(reasonOf(error)));
     return socket;
   }
 
-  /**
-   * Returns the context that all connections share until the settings change. A session that began without a
-   * certificate must not be resumed where one is needed, so each mode of tls-auth-clients has sessions of its own.
-   */
+  /** Returns the context that all connections of a mode share until the settings change. */
   private contextFor(mode: string): SecureContext {
     const { store } = this.deps;
     const { version } = store;
@@ -138,11 +181,11 @@ export class TlsHandshakes {
     this.contextVersion = version;
     let context = this.contexts.get(mode);
     if (context === undefined) {
-      const { ticketKeys, ...material } = store.read();
+      const { ticketKeys, sslTicketKeys: _, ...material } = store.read();
       context = tlsLibrary().createSecureContext({
         ...material,
         ticketKeys: Buffer.from(ticketKeys, 'base64'),
-        sessionIdContext: `skein ${mode}`,
+        sessionIdContext: clientAuthOptions(mode).sessionIdContext,
       });
       this.contexts.set(mode, context);
     }

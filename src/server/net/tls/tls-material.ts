@@ -58,6 +58,14 @@ function clientAuthSettings(settings: SettingsStore): SettingName[] {
   return ofPorts.length === 0 || settings.flag('tls-cluster') ? ['tls-auth-clients', ...ofPorts] : ofPorts;
 }
 
+/**
+ * Returns the options for a value of tls-auth-clients. A session that began without a certificate must not be resumed
+ * where one is needed, so each mode has sessions of its own.
+ */
+export function clientAuthOptions(mode: string) {
+  return { requestCert: mode !== 'no', rejectUnauthorized: mode === 'yes', sessionIdContext: `skein ${mode}` };
+}
+
 /** Reads and checks the material for connections that this server accepts. Throws TlsSettingsError. */
 export function readTlsMaterial(settings: SettingsStore): TlsMaterial {
   for (const name of ['tls-cert-file', 'tls-key-file'] as const)

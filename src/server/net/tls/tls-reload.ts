@@ -59,7 +59,7 @@ export class TlsReload {
     do {
       epoch = settings.epoch;
       const material = readTlsMaterial(settings);
-      const { ticketKeys: _, ...inUse } = store.read();
+      const { ticketKeys: _, sslTicketKeys: __, ...inUse } = store.read();
       if (JSON.stringify(material) === JSON.stringify(inUse)) continue;
       checkDates(material, clock.wallMs());
       store.put(material);

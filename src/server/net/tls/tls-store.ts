@@ -9,6 +9,7 @@ import { randomBytes } from 'node:crypto';
 import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import { SSL_TICKET_KEY_BYTES } from '../../../env/ssl-context.ts';
 import { readTlsMaterial, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 
 /** The list of all public authorities has 250 KB. */
@@ -16,8 +17,9 @@ const BYTES = 4 << 20;
 const TICKET_KEY_BYTES = 48;
 
 export interface SharedTls extends TlsMaterial {
-  /** The keys of session tickets, in base64. */
+  /** The keys of session tickets in base64, for node:tls and for SslContext. */
   ticketKeys: string;
+  sslTicketKeys: string;
 }
 
 /** A thread's view of the current TLS material in shared memory. */
@@ -39,7 +41,8 @@ export class TlsStore {
 
   /** Stores the material that new connections use from now on, with new ticket keys. */
   put(material: TlsMaterial): void {
-    const shared: SharedTls = { ...material, ticketKeys: randomBytes(TICKET_KEY_BYTES).toString('base64') };
+    const keys = (bytes: number): string => randomBytes(bytes).toString('base64');
+    const shared = { ...material, ticketKeys: keys(TICKET_KEY_BYTES), sslTicketKeys: keys(SSL_TICKET_KEY_BYTES) };
     if (!this.shared.write(shared))
       throw new TlsSettingsError('The certificates of the authorities are too long together');
   }

@@ -1,6 +1,6 @@
 /**
- * Serves the plain sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all
- * replies, with few system calls. TLS stays with Node.js.
+ * Serves the sockets of a worker through io_uring: a turn takes the input of all of them, runs it, and sends all
+ * replies, with few system calls. Those of node:tls stay with Node.js.
  *
  * The thread has two things to wait in, the ring and the event loop of Node.js. Each watches the other:
  *
@@ -47,7 +47,7 @@ export class UringTransport implements Transport {
   private hadInput = false;
   private sleepsSinceMs = Number.NEGATIVE_INFINITY;
 
-  /** `ofNode` gets the sockets with TLS. Throws NoUringError. */
+  /** `ofNode` gets the sockets of node:tls. Throws NoUringError. */
   constructor(host: Host, ofNode: Transport) {
     this.host = host;
     this.ofNode = ofNode;

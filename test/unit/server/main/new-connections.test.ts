@@ -18,7 +18,7 @@ function setUp(workers: number, maxclients: number, serving = workers) {
   const settings = { flag: () => false, number: () => maxclients } as unknown as SettingsStore;
   const sent: (number | string)[] = [];
   /** The pool starts workers up to `limit`. `asked` is the most that it was asked for. */
-  const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0, stuckMs: 1000 };
+  const pool = { limit: workers, asked: 0, movable: 0, nowMs: 0, stuckMs: 1000, movesTls: false };
   const connections = new NewConnections({
     settings,
     clock: { ...systemClock, uptimeMs: () => pool.nowMs },
@@ -27,6 +27,7 @@ function setUp(workers: number, maxclients: number, serving = workers) {
     counters: new Float64Array(8),
     serving: () => serving,
     canMove: () => true,
+    movesTls: () => pool.movesTls,
     movableClients: () => pool.movable,
     askForWorkers(count) {
       pool.asked = Math.max(pool.asked, count);
@@ -132,6 +133,14 @@ test('connections that cannot move wait for the workers that start for them, and
   pool.limit = 2;
   connections.releaseHeld();
   expect(connect(0)).toEqual([1]);
+});
+
+test('TLS connections that can move ask for a worker only if all are stuck', () => {
+  const { connect, pool, stuck } = setUpWithOne(12);
+  pool.movesTls = true;
+  expect([connect(9, 'tls').length, pool.asked]).toEqual([9, 1]);
+  stuck.add(0);
+  expect([connect(1, 'tls'), pool.asked]).toEqual([[], 2]);
 });
 
 test('such a connection waits for long only while all workers are stuck', () => {

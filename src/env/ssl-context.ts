@@ -1,0 +1,201 @@
+/**
+ * An SSL_CTX of OpenSSL for a server: certificate, authorities, versions, ciphers and session tickets. It is set up as
+ * `tls.createSecureContext` would do it.
+ *
+ * Each connection holds a counted reference to it. So it may be freed while they are open, also on other threads.
+ */
+import { constants, createPrivateKey } from 'node:crypto';
+import type { SecureVersion } from 'node:tls';
+import type { OpenSsl } from './openssl.ts';
+
+export const SSL_TICKET_KEY_BYTES = 80;
+
+/** The names and meanings are those of `tls.createSecureContext`. Certificates, key and parameters are in PEM. */
+export interface SslContextOptions {
+  cert: string;
+  key: string;
+  passphrase: string;
+  ca: readonly string[];
+  ciphers: string;
+  dhparam: string;
+  minVersion: SecureVersion;
+  maxVersion: SecureVersion;
+  secureOptions: number;
+  honorCipherOrder: boolean;
+  sessionTimeout: number;
+  sessionIdContext: string;
+  /** It has SSL_TICKET_KEY_BYTES. */
+  ticketKeys: Buffer;
+  /** True if clients are asked for a certificate. One that is not valid always ends the handshake. */
+  requestCert: boolean;
+  /** True if it also ends without a certificate. */
+  rejectUnauthorized: boolean;
+}
+
+/** The commands of SSL_CTX_ctrl. */
+const CONTROL = {
+  dhParameters: 3,
+  sessionCache: 44,
+  ticketKeys: 59,
+  clearMode: 78,
+  addToChain: 89,
+  dhAuto: 118,
+  minVersion: 123,
+  maxVersion: 124,
+} as const;
+const VERSIONS: Readonly<Record<SecureVersion, number>> = {
+  TLSv1: 0x301,
+  'TLSv1.1': 0x302,
+  'TLSv1.2': 0x303,
+  'TLSv1.3': 0x304,
+};
+const MODE_AUTO_RETRY = 4;
+const SESSION_CACHE_OFF = 0;
+const VERIFY_PEER = 1;
+const VERIFY_FAIL_WITHOUT_CERTIFICATE = 2;
+/** SSL_OP_NO_TX_CERTIFICATE_COMPRESSION and its RX: a short message of a stranger must not unpack into a long one. */
+const NO_CERTIFICATE_COMPRESSION = 3n << 33n;
+const NO_BYTES = Buffer.alloc(0);
+
+type PemReader = OpenSsl['call']['PEM_read_bio_X509'];
+
+/** Owns one SSL_CTX until `free`. */
+export class SslContext {
+  readonly library: OpenSsl;
+  private context: bigint;
+
+  /** Throws OpenSslError if one of the options cannot be applied. */
+  constructor(library: OpenSsl, options: SslContextOptions) {
+    this.library = library;
+    const { call } = library;
+    call.ERR_clear_error();
+    this.context = call.SSL_CTX_new(call.TLS_server_method());
+    library.check(this.context !== 0n, 'a context');
+    try {
+      // The ciphers come first, because they may name the security level by which keys are judged.
+      this.setCiphers(options.ciphers);
+      this.setProtocol(options);
+      this.setAuthorities(options);
+      this.setCertificate(options);
+      this.setDhParameters(options.dhparam);
+      this.setSessions(options);
+    } catch (error) {
+      this.free();
+      throw error;
+    } finally {
+      library.staging.fill(0);
+      call.ERR_clear_error();
+    }
+  }
+
+  /** Returns a new SSL, which the caller owns, or 0n if there is no memory. It is meant for SslConnection. */
+  newSsl(): bigint {
+    if (this.context === 0n) throw new Error('an SSL context is used after its end');
+    return this.library.call.SSL_new(this.context);
+  }
+
+  free(): void {
+    if (this.context !== 0n) this.library.call.SSL_CTX_free(this.context);
+    this.context = 0n;
+  }
+
+  private control(command: number, value: number, pointer = 0n): number {
+    return this.library.call.SSL_CTX_ctrl(this.context, command, BigInt(value), pointer);
+  }
+
+  private setCiphers(both: string): void {
+    const { library, context } = this;
+    const names = both.split(':').filter((name) => name !== '');
+    const list = (ofTls13: boolean): bigint =>
+      library.stage(Buffer.from(names.filter((name) => /^!?TLS_/.test(name) === ofTls13).join(':')));
+    library.check(library.call.SSL_CTX_set_ciphersuites(context, list(true)) === 1, 'the cipher suites');
+    library.check(library.call.SSL_CTX_set_cipher_list(context, list(false)) === 1, 'the ciphers');
+  }
+
+  private setProtocol({ minVersion, maxVersion, secureOptions, honorCipherOrder }: SslContextOptions): void {
+    const { library } = this;
+    library.check(this.control(CONTROL.minVersion, VERSIONS[minVersion]) === 1, 'the lowest version');
+    library.check(this.control(CONTROL.maxVersion, VERSIONS[maxVersion]) === 1, 'the highest version');
+    const order = honorCipherOrder ? constants.SSL_OP_CIPHER_SERVER_PREFERENCE : 0;
+    library.call.SSL_CTX_set_options(this.context, BigInt(secureOptions) | BigInt(order) | NO_CERTIFICATE_COMPRESSION);
+    // SSL_read then returns after each record without data, so that these can be counted.
+    this.control(CONTROL.clearMode, MODE_AUTO_RETRY);
+  }
+
+  private setAuthorities({ ca, requestCert, rejectUnauthorized }: SslContextOptions): void {
+    const { library, context } = this;
+    const { call } = library;
+    const store = call.SSL_CTX_get_cert_store(context);
+    const trust = (one: bigint): number =>
+      call.X509_STORE_add_cert(store, one) && call.SSL_CTX_add_client_CA(context, one);
+    for (const text of ca)
+      library.withBio(Buffer.from(text), (bio) => {
+        while (this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, trust, 'an authority'));
+      });
+    const required = rejectUnauthorized ? VERIFY_FAIL_WITHOUT_CERTIFICATE : 0;
+    call.SSL_CTX_set_verify(context, requestCert ? VERIFY_PEER | required : 0, 0n);
+  }
+
+  private setCertificate({ cert, key, passphrase }: SslContextOptions): void {
+    const { library, context } = this;
+    const { call } = library;
+    library.withBio(Buffer.from(cert), (bio) => {
+      const use = (one: bigint): number => call.SSL_CTX_use_certificate(context, one);
+      this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, use, 'the certificate');
+      // The 1 asks for a reference of its own.
+      const add = (one: bigint): number => this.control(CONTROL.addToChain, 1, one);
+      while (this.useNext(bio, call.PEM_read_bio_X509, call.X509_free, add, 'the chain of the certificate'));
+    });
+    const unlocked = createPrivateKey({ key, passphrase }).export({ type: 'pkcs8', format: 'pem' });
+    library.withBio(Buffer.from(unlocked), (bio) => {
+      const use = (one: bigint): number => call.SSL_CTX_use_PrivateKey(context, one);
+      this.useNext(bio, call.PEM_read_bio_PrivateKey, call.EVP_PKEY_free, use, 'the key');
+    });
+    library.check(call.SSL_CTX_check_private_key(context) === 1, 'the certificate and its key');
+  }
+
+  private setDhParameters(text: string): void {
+    const { library } = this;
+    const { call } = library;
+    const what = 'the Diffie-Hellman parameters';
+    if (text === 'auto') return library.check(this.control(CONTROL.dhAuto, 1) === 1, what);
+    library.withBio(Buffer.from(text), (bio) => {
+      const use = (one: bigint): number => this.control(CONTROL.dhParameters, 0, one);
+      library.check(this.useNext(bio, call.PEM_read_bio_DHparams, call.DH_free, use, what), what);
+    });
+  }
+
+  /** Sessions are resumed by tickets only, so clients can make no cache grow. */
+  private setSessions({ sessionIdContext, sessionTimeout, ticketKeys }: SslContextOptions): void {
+    const { library, context } = this;
+    const { call } = library;
+    this.control(CONTROL.sessionCache, SESSION_CACHE_OFF);
+    call.SSL_CTX_set_timeout(context, BigInt(sessionTimeout));
+    const name = Buffer.from(sessionIdContext);
+    library.check(call.SSL_CTX_set_session_id_context(context, library.stage(name), name.length) === 1, 'the sessions');
+    const keys = library.stage(ticketKeys);
+    library.check(this.control(CONTROL.ticketKeys, ticketKeys.length, keys) === 1, 'the keys of tickets');
+  }
+
+  /**
+   * Reads the next object of a PEM text, lends it to `use`, which must return 1, and frees it. Returns false if there
+   * is none.
+   */
+  private useNext(
+    bio: bigint,
+    read: PemReader,
+    free: (object: bigint) => void,
+    use: (object: bigint) => number,
+    what: string,
+  ): boolean {
+    const { library } = this;
+    library.call.ERR_clear_error();
+    // Without a passphrase, be it an empty one, OpenSSL would ask at the terminal for that of an encrypted object.
+    const object = read(bio, 0n, 0n, library.stage(NO_BYTES));
+    if (object === 0n) return false;
+    const result = use(object);
+    free(object);
+    library.check(result === 1, what);
+    return true;
+  }
+}

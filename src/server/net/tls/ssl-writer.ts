@@ -1,0 +1,130 @@
+/**
+ * Encrypts the output of a connection by OpenSSL, and gives the records to the writer of its socket.
+ *
+ * Output is encrypted only while the kernel has taken all earlier records. So what a client does not read waits here
+ * as plain bytes, and at most one pass of it exists twice.
+ *
+ * Invariant: while bytes wait, either the writer below has pending bytes, or the next pass is scheduled.
+ */
+import type { Host } from '../../../env/host.ts';
+import { MAX_ENCRYPTED_BYTES, RECORD_BYTES, type SslConnection } from '../../../env/ssl-connection.ts';
+import type { OutputWriter } from '../local-socket.ts';
+import { OutputQueue } from '../output-queue.ts';
+import type { ClientSocket } from '../transport.ts';
+
+/** Longer output continues in the next event loop iteration, so that it does not hold up other connections. */
+const PASS_RECORDS = 8;
+const PASS_BYTES = PASS_RECORDS * RECORD_BYTES;
+/** OpenSSL answers each attempt to renegotiate with an alert. A client may leave this many of them unread. */
+const MAX_UNREAD_ANSWERS = 16;
+
+/** The thread's buffer for the records of a pass, or null while it is in use. */
+let spare: Buffer | null = null;
+
+export interface SslWriterEvents {
+  /** Called when the kernel has taken all pending bytes. */
+  onDrain(): void;
+  /** Called every second. */
+  onSweep(): void;
+  /** Must free the SSL and destroy the socket. */
+  destroy(): void;
+}
+
+/** Keeps what the kernel does not take, in order and without a limit: the caller must watch `pendingBytes`. */
+export class SslWriter implements OutputWriter {
+  private readonly socket: ClientSocket;
+  private readonly below: OutputWriter;
+  private readonly ssl: SslConnection;
+  private readonly host: Pick<Host, 'soon'>;
+  private readonly events: SslWriterEvents;
+  private readonly waiting = new OutputQueue();
+  /** True during a pass. A write of the ring may end earlier ones, whose connections then write, too. */
+  private isPassing = false;
+  private isScheduled = false;
+  private unreadAnswers = 0;
+
+  /** `socket` carries the records. */
+  constructor(socket: ClientSocket, ssl: SslConnection, host: Pick<Host, 'soon'>, events: SslWriterEvents) {
+    this.socket = socket;
+    this.below = socket.createWriter(() => this.continue());
+    this.ssl = ssl;
+    this.host = host;
+    this.events = events;
+  }
+
+  get pendingBytes(): number {
+    return this.waiting.bytes + this.below.pendingBytes;
+  }
+
+  get unsentBytes(): number {
+    return this.waiting.bytes + this.below.unsentBytes;
+  }
+
+  write(buf: Buffer, start: number, end: number): boolean {
+    if (start === end || this.socket.isDestroyed) return true;
+    if (this.isPassing || this.pendingBytes > 0) return this.waiting.add(buf, start, end);
+    const passEnd = Math.min(end, start + PASS_BYTES);
+    const isReusable = passEnd === end || this.waiting.add(buf, passEnd, end);
+    this.pass(buf, start, passEnd);
+    return isReusable;
+  }
+
+  /** Encrypts and writes up to PASS_BYTES. */
+  private pass(buf: Buffer, start: number, end: number): void {
+    const records = spare ?? Buffer.allocUnsafeSlow(PASS_RECORDS * MAX_ENCRYPTED_BYTES);
+    let at = 0;
+    for (let pos = start; pos < end; pos += RECORD_BYTES) {
+      const bytes = this.ssl.encrypt(buf, pos, Math.min(pos + RECORD_BYTES, end), records, at);
+      if (bytes < 0) return this.events.destroy();
+      at += bytes;
+    }
+    spare = null;
+    this.isPassing = true;
+    if (this.below.write(records, 0, at)) spare = records;
+    this.isPassing = false;
+    if (this.waiting.bytes > 0 && this.below.pendingBytes === 0) this.schedule();
+  }
+
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.host.soon(() => {
+      this.isScheduled = false;
+      this.continue();
+    });
+  }
+
+  /** Makes the next pass, if the kernel has taken the last one. */
+  private continue(): void {
+    if (this.socket.isDestroyed || this.below.pendingBytes > 0) return;
+    if (this.isPassing) return this.schedule();
+    if (this.waiting.bytes > 0) {
+      const bytes = this.waiting.take(PASS_BYTES);
+      this.pass(bytes, 0, bytes.length);
+    }
+    if (this.pendingBytes === 0 && !this.socket.isDestroyed) this.events.onDrain();
+  }
+
+  /**
+   * Sends the records that OpenSSL has made by itself: the end of the handshake, and alerts. Returns false if the
+   * client asks for such records and does not read them.
+   */
+  sendOwnRecords(): boolean {
+    const records = this.ssl.takeOutput();
+    if (records === null) return true;
+    this.below.write(records, 0, records.length);
+    this.unreadAnswers = this.below.pendingBytes > 0 ? this.unreadAnswers + 1 : 0;
+    return this.unreadAnswers <= MAX_UNREAD_ANSWERS;
+  }
+
+  sweep(): void {
+    this.events.onSweep();
+  }
+
+  /** Sends close_notify first: otherwise the client could not tell the end from an attack that cuts it off. */
+  end(): void {
+    this.ssl.shutDown();
+    this.sendOwnRecords();
+    this.events.destroy();
+  }
+}

@@ -1,0 +1,88 @@
+/** A TLS client whose bytes a test can change on their way, and which can send records that node:tls would not. */
+import { createCipheriv, createHmac } from 'node:crypto';
+import net from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import tls from 'node:tls';
+import { randomHex } from '../../src/env/random.ts';
+import { AUTHORITY, CLIENT } from './tls-server.ts';
+
+export const CONTENT = { alert: 21, handshake: 22, data: 23 } as const;
+/** The options that `record` needs. */
+export const KNOWN_SUITE: tls.ConnectionOptions = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' };
+const TAG_BYTES = 16;
+
+/** HKDF-Expand-Label of RFC 8446, for up to 32 bytes. */
+function derive(secret: Buffer, label: string, bytes: number): Buffer {
+  const name = Buffer.from(`tls13 ${label}`);
+  const info = Buffer.from([0, bytes, name.length, ...name, 0, 1]);
+  return createHmac('sha256', secret).update(info).digest().subarray(0, bytes);
+}
+
+export class TappedTls {
+  readonly raw: net.Socket;
+  readonly socket: tls.TLSSocket;
+  /** Resolves to true when the server has finished a full handshake, or to false if the connection closes before. */
+  readonly secured: Promise<boolean>;
+  readonly closed: Promise<unknown>;
+  /** All that the server has said, decrypted. */
+  received = '';
+  /** Gets the bytes that node:tls writes. */
+  tap = (bytes: Buffer): void => void this.raw.write(bytes);
+  private secret: Buffer = Buffer.alloc(0);
+  private sequence = 0;
+
+  constructor(port: number, options: tls.ConnectionOptions = {}) {
+    // Each error is followed by the close.
+    const raw = (this.raw = net.connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {}));
+    const rawClosed = new Promise((resolve) => raw.once('close', resolve));
+    // The bytes pass a local socket, because node:tls on a plain stream fails an assertion when it sends an alert.
+    const path = join(tmpdir(), `skein-tap-${randomHex(8)}`);
+    const relay = net.createServer((between) => {
+      relay.close();
+      between.on('error', () => {}).on('data', (bytes: Buffer) => this.tap(bytes));
+      raw.on('data', (bytes: Buffer) => between.write(bytes));
+      rawClosed.then(() => between.end());
+    });
+    relay.listen(path);
+    const { cert, key } = CLIENT;
+    const socket = tls.connect({ path, servername: 'localhost', ca: AUTHORITY.cert, cert, key, ...options });
+    this.socket = socket.on('error', () => raw.destroy());
+    this.closed = Promise.all([rawClosed, new Promise((resolve) => socket.once('close', resolve))]);
+    socket.on('data', (bytes: Buffer) => (this.received += bytes.toString('latin1')));
+    socket.on('keylog', (line: Buffer) => {
+      const [name, , secret] = String(line).trim().split(' ');
+      if (name === 'CLIENT_TRAFFIC_SECRET_0') this.secret = Buffer.from(secret, 'hex');
+    });
+    this.secured = new Promise((resolve) => {
+      socket.once('session', () => resolve(true));
+      socket.once('close', () => resolve(false));
+    });
+  }
+
+  /** Returns the next record of the client. It needs KNOWN_SUITE, and that nothing is written to `socket`. */
+  record(type: number, content: Buffer | string): Buffer {
+    const inner = Buffer.concat([Buffer.from(content), Buffer.from([type])]);
+    const length = inner.length + TAG_BYTES;
+    const head = Buffer.from([CONTENT.data, 3, 3, length >> 8, length & 255]);
+    const nonce = derive(this.secret, 'iv', 12);
+    nonce.writeInt32BE(nonce.readInt32BE(8) ^ this.sequence++, 8);
+    const cipher = createCipheriv('aes-128-gcm', derive(this.secret, 'key', 16), nonce).setAAD(head);
+    return Buffer.concat([head, cipher.update(inner), cipher.final(), cipher.getAuthTag()]);
+  }
+
+  /** Returns a record that changes the client's keys, and asks the server to change its own. */
+  keyUpdate(): Buffer {
+    const record = this.record(CONTENT.handshake, Buffer.from([24, 0, 0, 1, 1]));
+    this.secret = derive(this.secret, 'traffic upd', 32);
+    this.sequence = 0;
+    return record;
+  }
+
+  async reset(): Promise<void> {
+    // Node.js can reset only a socket that is open both ways.
+    if (this.raw.connecting || this.raw.writableEnded) this.raw.destroy();
+    else if (!this.raw.destroyed) this.raw.resetAndDestroy();
+    await this.closed;
+  }
+}

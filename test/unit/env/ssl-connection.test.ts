@@ -1,0 +1,98 @@
+/** Who owns an SSL, how much it holds, and what it leaves in OpenSSL's queue of errors. */
+import { describe, expect, test } from 'vitest';
+import { type OpenSsl, OpenSslError, openSsl, STAGING_BYTES } from '../../../src/env/openssl.ts';
+import { RECORD_BYTES, SSL_RESULT, SslConnection } from '../../../src/env/ssl-connection.ts';
+import { SSL_TICKET_KEY_BYTES, SslContext, type SslContextOptions } from '../../../src/env/ssl-context.ts';
+import { makeCertificate } from '../../support/certificates.ts';
+
+const { cert, key } = makeCertificate('server');
+const OPTIONS: SslContextOptions = {
+  cert,
+  key,
+  passphrase: '',
+  ca: [],
+  ciphers: 'TLS_AES_128_GCM_SHA256:DEFAULT',
+  dhparam: 'auto',
+  minVersion: 'TLSv1.2',
+  maxVersion: 'TLSv1.3',
+  secureOptions: 0,
+  honorCipherOrder: false,
+  sessionTimeout: 300,
+  sessionIdContext: 'test',
+  ticketKeys: Buffer.alloc(SSL_TICKET_KEY_BYTES),
+  requestCert: false,
+  rejectUnauthorized: false,
+};
+const START_OF_HELLO = Buffer.from([22, 3, 1, 2, 0, 1, 0]);
+
+describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
+  const library = openSsl() as OpenSsl;
+  const plain = Buffer.alloc(RECORD_BYTES);
+
+  /** Returns a connection whose context is freed already, and the changes that its census has seen. */
+  function accept() {
+    const changes: number[] = [];
+    const census = (change: number): void => void changes.push(change);
+    const context = new SslContext(library, OPTIONS);
+    const ssl = SslConnection.accept(context, census)!;
+    context.free();
+    return { ssl, changes, census };
+  }
+
+  test('an SSL is freed once, and is of no use afterwards', () => {
+    const { ssl, changes } = accept();
+    ssl.free();
+    ssl.free();
+    expect(changes).toEqual([1, -1]);
+    expect([ssl.handshake(), ssl.read(plain, 0), ssl.encrypt(plain, 0, 1, plain, 0)]).toEqual([-2, -2, -2]);
+    expect([ssl.feed(plain, 0, 9), ssl.takeOutput(), ssl.certificate()]).toEqual([0, null, null]);
+    expect(() => ssl.handOver()).toThrow('after its end');
+  });
+
+  test('an SSL that is handed over has one new owner, also if its message is copied', () => {
+    const { ssl, changes, census } = accept();
+    ssl.feed(START_OF_HELLO, 0, START_OF_HELLO.length);
+    const transit = ssl.handOver();
+    ssl.free();
+    const next = SslConnection.takeOver(library, structuredClone(transit), census);
+    expect(() => SslConnection.takeOver(library, transit, census)).toThrow('twice');
+    expect([changes, next.hasInput, next.handshake()]).toEqual([[1], true, SSL_RESULT.nothing]);
+    next.free();
+    expect(changes).toEqual([1, -1]);
+  });
+
+  test('it takes a limited input, and no more until that is used', () => {
+    const { ssl } = accept();
+    const long = Buffer.alloc(4 * STAGING_BYTES);
+    expect([ssl.feed(long, 0, long.length), ssl.feed(long, 5, long.length)]).toEqual([STAGING_BYTES, 5]);
+    ssl.free();
+  });
+
+  test('a failure leaves no error for node:crypto, and an error of another is no failure', () => {
+    const { ssl } = accept();
+    const leaveError = (): void => {
+      library.withBio(Buffer.from('text'), (bio) => library.call.PEM_read_bio_X509(bio, 0n, 0n, 0n));
+      expect(library.call.ERR_peek_error()).not.toBe(0);
+    };
+    leaveError();
+    expect(ssl.handshake()).toBe(SSL_RESULT.nothing);
+    leaveError();
+    expect(ssl.read(plain, 0)).toBe(SSL_RESULT.nothing);
+    ssl.feed(Buffer.from('PING\r\n'), 0, 6);
+    expect([ssl.handshake(), library.call.ERR_peek_error()]).toEqual([SSL_RESULT.failed, 0]);
+    expect(ssl.failure).toMatch(/^error:\w+:SSL routines::wrong version number$/);
+    ssl.free();
+  });
+
+  test.each<Partial<SslContextOptions>>([
+    { cert: 'none' },
+    { key: makeCertificate('other').key },
+    { ciphers: 'TLS_AES_128_GCM_SHA256:none' },
+    { ciphers: 'TLS_none:DEFAULT' },
+    { dhparam: cert },
+    { ticketKeys: Buffer.alloc(48) },
+  ])('an option that cannot be applied is refused (%#)', (change) => {
+    expect(() => new SslContext(library, { ...OPTIONS, ...change })).toThrow(OpenSslError);
+    expect(library.call.ERR_peek_error()).toBe(0);
+  });
+});

@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest';
+import { packSession, unpackSession } from '../../../../src/server/net/passage/packed-session.ts';
+import { InProcess } from '../../commands/in-process.ts';
+
+test('a session that moves remembers whom its certificate has named, apart from its user', () => {
+  const inProcess = new InProcess();
+  const { server, session } = inProcess;
+  const move = () => unpackSession(server, structuredClone(packSession(session)));
+  expect(move().certifiedUser).toBe(null);
+  inProcess.run('ACL', 'SETUSER', 'ann', 'on');
+  session.certifiedUser = server.users.find('ann');
+  const { user, certifiedUser } = move();
+  expect([user.name, certifiedUser?.name]).toEqual(['default', 'ann']);
+});

@@ -1,0 +1,54 @@
+/** What a client that does not read can make an SslWriter hold. */
+import { expect, test } from 'vitest';
+import type { SslConnection } from '../../../../src/env/ssl-connection.ts';
+import { SslWriter } from '../../../../src/server/net/tls/ssl-writer.ts';
+import type { ClientSocket } from '../../../../src/server/net/transport.ts';
+
+/** Returns a writer whose cipher changes nothing and always has an alert, over a socket that is full until `drain`. */
+function setUp() {
+  const sent: Buffer[] = [];
+  const events: string[] = [];
+  let onDrain = (): void => {};
+  const below = {
+    pendingBytes: 0,
+    write(buf: Buffer, start: number, end: number): boolean {
+      sent.push(buf.subarray(start, end));
+      below.pendingBytes += end - start;
+      return false;
+    },
+  };
+  const createWriter = (callback: () => void) => {
+    onDrain = callback;
+    return below;
+  };
+  const ssl = {
+    encrypt: (buf: Buffer, start: number, end: number, into: Buffer, at: number) => buf.copy(into, at, start, end),
+    takeOutput: () => Buffer.from('alert'),
+  };
+  const writer = new SslWriter(
+    { isDestroyed: false, createWriter } as unknown as ClientSocket,
+    ssl as unknown as SslConnection,
+    { soon: () => events.push('soon') },
+    { onDrain: () => events.push('drained'), onSweep() {}, destroy: () => events.push('destroyed') },
+  );
+  const drain = (): void => {
+    below.pendingBytes = 0;
+    onDrain();
+  };
+  return { writer, sent, events, drain };
+}
+
+test('output is encrypted only as the kernel takes it, and records that wait are not overwritten', () => {
+  const { writer, sent, events, drain } = setUp();
+  const pieces = [Buffer.alloc(300_000, 'abcdefg'), Buffer.from('last')];
+  expect(pieces.map((piece) => writer.write(piece, 0, piece.length))).toEqual([false, true]);
+  expect([sent.length, writer.pendingBytes]).toEqual([1, 300_004]);
+  while (writer.pendingBytes > 0) drain();
+  expect(Buffer.concat(sent).equals(Buffer.concat(pieces))).toBe(true);
+  expect(events).toEqual(['drained']);
+});
+
+test('a client cannot pile up alerts', () => {
+  const { writer } = setUp();
+  expect(Array.from({ length: 20 }, () => writer.sendOwnRecords()).indexOf(false)).toBe(16);
+});
