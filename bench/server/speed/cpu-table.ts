@@ -4,12 +4,13 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import type { ServerProcess } from '../../../test/support/server-process.ts';
+import type { Options, ServerProcess } from '../../../test/support/server-process.ts';
+import { tlsOptions } from '../../../test/support/tls-server.ts';
 import { type Load, measure } from '../../support/compare-measure.ts';
-import type { Contender } from '../../support/compare-servers.ts';
 import { loadKeys } from '../../support/load-keys.ts';
 import { measureInSlices } from '../../support/sliced-loads.ts';
 import { type Comparison, CPU } from './comparison.ts';
+import { connectionOf, type Served } from './tls-connection.ts';
 
 const ABOUT =
   'µs, and × the better peer. Server and load share one core. One worker, one shard, no journal, 50 clients, a million keys, values of 64 bytes.';
@@ -74,6 +75,10 @@ const ROWS: readonly Row[] = [
   row('script with cjson of 1 KB', '', 10_000, evalsha('cjson', DOCUMENT)),
   row('script that computes fib(15)', '', 5000, evalsha('computation')),
 ];
+const TLS_ROWS: readonly Row[] = [
+  row('GET over TLS', '1.1, none', 20_000, {}),
+  row('SET -P 16 over TLS', '', 160_000, { pipeline: 16 }),
+];
 
 /** Gives a new server the data and the scripts that the rows use. */
 async function fill(server: ServerProcess): Promise<void> {
@@ -107,28 +112,40 @@ async function onOneCore(use: () => Promise<void>): Promise<void> {
   }
 }
 
+/** Measures rows on new servers with the settings of `optionsOf`, and notes their figures in `micros`. */
+function addRows(
+  comparison: Comparison,
+  rows: readonly Row[],
+  optionsOf: () => Promise<Options>,
+  micros: Map<string, number[]>,
+): Promise<void> {
+  return comparison.withGroup(async (group) => {
+    const contenders: Served[] = [];
+    for (const titled of comparison.all) {
+      const options = await optionsOf();
+      const contender = await comparison.start(group, titled, options, { workers: 1 });
+      await fill(contender.process);
+      contenders.push({ ...contender, options });
+    }
+    for (const { title, load, goals } of rows) {
+      await comparison.warmUp(contenders, (one) => measure(one, load, connectionOf(one)));
+      const results = await measureInSlices(contenders, load, comparison.options.rounds, connectionOf);
+      comparison.addRow(title, results, [CPU], goals);
+      const figures = results.map((stats) => stats[CPU.name]);
+      micros.set(title, figures);
+    }
+  });
+}
+
 /** Returns the µs of each server, by the titles of the rows. */
 export async function addCpuTable(comparison: Comparison): Promise<Map<string, number[]>> {
   const micros = new Map<string, number[]>();
-  const rows = ROWS.filter(({ title }) => comparison.wants(`CPU: ${title}`));
-  if (rows.length === 0) return micros;
+  const [plain, secure] = [ROWS, TLS_ROWS].map((rows) => rows.filter(({ title }) => comparison.wants(`CPU: ${title}`)));
+  if (plain.length + secure.length === 0) return micros;
   comparison.addHead('CPU per command', ABOUT, 'goals with and without io_uring');
-  await onOneCore(() =>
-    comparison.withGroup(async (group) => {
-      const contenders: Contender[] = [];
-      for (const titled of comparison.all) {
-        const contender = await comparison.start(group, titled, {}, { workers: 1 });
-        await fill(contender.process);
-        contenders.push(contender);
-      }
-      for (const { title, load, goals } of rows) {
-        await comparison.warmUp(contenders, (one) => measure(one, load));
-        const results = await measureInSlices(contenders, load, comparison.options.rounds);
-        comparison.addRow(title, results, [CPU], goals);
-        const figures = results.map((stats) => stats[CPU.name]);
-        micros.set(title, figures);
-      }
-    }),
-  );
+  await onOneCore(async () => {
+    if (plain.length > 0) await addRows(comparison, plain, async () => ({}), micros);
+    if (secure.length > 0) await addRows(comparison, secure, tlsOptions, micros);
+  });
   return micros;
 }

@@ -16,6 +16,7 @@ import { measureInSlices } from '../../support/sliced-loads.ts';
 import type { Stats } from '../../support/taking-turns.ts';
 import { blockingPops, publish, transactions } from './client-loads.ts';
 import { type Comparison, CPU, P99, RATE } from './comparison.ts';
+import { connectionOf, type Served } from './tls-connection.ts';
 
 const ABOUT =
   'Thousand requests per second, and p99 in ms; both × the better peer. 50 clients, default settings, nothing pinned.';
@@ -23,10 +24,6 @@ const GOAL = '≥ 1.0, ≤ 1.2';
 const SHORT = { keys: 100_000, valueBytes: 64 };
 const LONG = { keys: 5000, valueBytes: 16_384 };
 const MIX_SECONDS = 1;
-
-interface Served extends Contender {
-  readonly options: Options;
-}
 
 /** Its second element is a load for redis-benchmark, or a function that makes one whole run. */
 type Row = readonly [title: string, load: Load | Run];
@@ -45,13 +42,6 @@ interface Group {
 
 function benchmark(operation: string, pipeline: number, requests: number, data = SHORT): Load {
   return { ...data, operation, pipeline, requests, clients: 50 };
-}
-
-function connectionOf({ options }: Served): string[] {
-  const { authority, client } = FILES;
-  if (options['tls-port'] === undefined) return [];
-  const secrets = ['--cacert', authority.cert, '--cert', client.cert, '--key', client.key];
-  return ['-p', String(options['tls-port']), '--tls', ...secrets];
 }
 
 /** The p99 comes from whole runs. The rate of redis-benchmark comes from slices, which are far less noisy. */
