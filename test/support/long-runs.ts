@@ -23,6 +23,10 @@ const LONG_RUNS: NamedRuns = {
     'resets, half-closed and unread connections, a crowd and huge requests, for ATTACK_SECONDS (3600)',
     `ATTACK_SECONDS=\${ATTACK_SECONDS:-3600} ${vitest('e2e/soak/rough-connections')}`,
   ],
+  'hostile-tls': [
+    'broken records, resets in the handshake, bad certificates and clients that do not read, for ATTACK_SECONDS (3600)',
+    `TEST_IO_BACKEND=\${TEST_IO_BACKEND:-auto} ATTACK_SECONDS=\${ATTACK_SECONDS:-3600} ${vitest('e2e/soak/hostile-tls')}`,
+  ],
   soak: [
     'half an hour of clients of all kinds, snapshots, a full disk and kills',
     `SOAK_SECONDS=1800 ${vitest('e2e/soak/soak')}`,
