@@ -344,5 +344,6 @@ input. Each of its settings is an option, too:
 
 Without a file, Skein writes an append-only file in ./data and accepts
 connections from this machine only. All settings: see skein.conf.
-More help: skein cli --help, and likewise for check, tune, migrate and export
+More help: skein cli --help, and likewise for health, check,
+tune, migrate and export
 `;
