@@ -113,6 +113,8 @@ export class DataDirectory {
   private dataSet: DataSet | null = null;
   /** Files of a Redis server that are to be taken over. */
   private redis: RedisData | null = null;
+  /** True if `recover` has to create the data set. */
+  private isNew = false;
   private recovered: RecoveredShard[] = [];
 
   constructor(settings: SettingsStore, log: Log, host: Host, mode: DataMode) {
@@ -124,8 +126,8 @@ export class DataDirectory {
   }
 
   /**
-   * Finds or creates the data set. Returns its number of shards, or `requested` if there is none. With `insists`,
-   * refuses a data set that has another number. Throws if the data set cannot be read.
+   * Finds the data set. Returns its number of shards, or `requested` if there is none. With `insists`, refuses a data
+   * set that has another number. Throws if the data set cannot be read.
    */
   open(requested: number, insists: boolean): number {
     const inUse = claimData(this.settings, this.host, this.mode);
@@ -140,9 +142,11 @@ export class DataDirectory {
       return requested;
     }
     if (this.dataSet === null) {
-      if (feedsKeeper) return requested;
-      this.dataSet = createDataSet(this.location, requested, this.isStriped);
-    } else if (insists && this.dataSet.shards !== requested) {
+      // The ports are not open yet. If one is taken, no data set must stay, because Redis would refuse the directory.
+      this.isNew = !feedsKeeper;
+      return requested;
+    }
+    if (insists && this.dataSet.shards !== requested) {
       throw new DataSetError(
         `The data set in ${this.location.directory} has ${this.dataSet.shards} shards, the setting shards says ${requested}. ` +
           'Their number is fixed when the data set is created.',
@@ -209,10 +213,11 @@ export class DataDirectory {
   }
 
   /**
-   * Checks the journal files, cuts them to the greatest consistent cut and opens the journals. Throws if data is
-   * damaged.
+   * Creates the data set of a first start. Checks the journal files, cuts them to the greatest consistent cut and opens
+   * the journals. Throws if data is damaged.
    */
   async recover(supervisor: Supervisor, access: ShardAccess, memory: JournalMemory): Promise<void> {
+    if (this.isNew) this.dataSet = createDataSet(this.location, memory.shards, this.isStriped);
     if (this.dataSet === null) return;
     const warn = (text: string): void => this.log.line('warning', text);
     completeShards(this.location, this.dataSet, warn);

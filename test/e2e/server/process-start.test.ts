@@ -1,5 +1,5 @@
 /** A failed startup prints one line with the reason, exits with status 1 and changes no files. */
-import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
@@ -40,6 +40,16 @@ describeSkein('startup fails', () => {
       const lines = await refusal({ directory, options: { ...AOF.options, ...options } });
       expect(lines).toEqual([expect.stringMatching(line)]);
     }
+  });
+
+  test.each(['port', 'http-port'])('if %s is taken, and leaves an empty directory empty', async (setting) => {
+    const { port, directory: parent } = await servers.start({ command });
+    const dir = join(parent, 'empty');
+    mkdirSync(dir);
+    const taken = setting === 'port' ? { port } : { skeinOptions: { 'http-port': port } };
+    const lines = await refusal({ ...taken, options: { ...AOF.options, dir } });
+    expect(lines.at(-1)).toContain(`Failed listening on port ${port}`);
+    expect(readdirSync(dir)).toEqual([]);
   });
 
   test('if a worker cannot load its modules', async () => {
