@@ -74,6 +74,8 @@ const ENQUEUE_ATTEMPTS = 8;
 export class Latch {
   /** The number of failed first attempts of this thread, for statistics. It is not shared. */
   collisions = 0;
+  /** The time for which this thread has spun for a holder or for sharers, for statistics. Its reader may reset it. */
+  spunMs = 0;
   readonly me: number;
   private readonly words: Int32Array;
   private readonly index: number;
@@ -289,9 +291,10 @@ export class Latch {
   private outlastSharers(): boolean {
     const { words, index } = this;
     let endMs = 0;
-    for (let spins = 1, sharer = this.findSharer(); sharer !== 0; spins++, sharer = this.findSharer()) {
+    let sharer = this.findSharer();
+    for (let spins = 1; sharer !== 0; spins++, sharer = this.findSharer()) {
       const flag = words[index + sharer * LINE_WORDS];
-      if (sharer === this.me || (sharer === this.slowSharer && flag === this.slowFlag)) return false;
+      if (sharer === this.me || (sharer === this.slowSharer && flag === this.slowFlag)) break;
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
       endMs ||= performance.now() + SHARERS_LEAVE_MS;
@@ -299,21 +302,34 @@ export class Latch {
       this.slowSharer = sharer;
       this.slowFlag = flag;
     }
+    // The clock is not read for a wait of less than one step.
+    if (endMs !== 0) this.countSpin(endMs - SHARERS_LEAVE_MS);
+    if (sharer !== 0) return false;
     Atomics.store(words, index + SHARERS, 0);
     Atomics.store(words, index + SHARERS + 1, 0);
     return true;
   }
 
   private spin(maxMicros: number, shares: boolean, closes: boolean): boolean {
+    const beganMs = performance.now();
+    const hasEntered = this.spinUntil(beganMs + maxMicros / 1000, shares);
+    this.countSpin(beganMs);
+    return hasEntered && (shares || this.taken(closes));
+  }
+
+  private countSpin(beganMs: number): void {
+    this.spunMs += performance.now() - beganMs;
+  }
+
+  /** Returns true if this thread shares the latch, or has taken its word. */
+  private spinUntil(endMs: number, shares: boolean): boolean {
     const { words, index, me, heartbeats } = this;
-    const endMs = performance.now() + maxMicros / 1000;
     for (;;) {
       for (let n = 0; n < SPINS_PER_STEP; n++) {
         spinPause();
         if (Atomics.load(words, index) === 0) {
           if (this.wantedByOther()) return false;
-          if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0)
-            return shares || this.taken(closes);
+          if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0) return true;
         }
       }
       const holder = Atomics.load(words, index) & HOLDER_MASK;

@@ -25,6 +25,7 @@ import { textOf } from './reply-values.ts';
 
 // The compiler turns constants of this module into immediates.
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
+const LATCH_HOLDS = COUNTER.latchHolds;
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const STRING = TYPE_STRING;
@@ -65,6 +66,7 @@ export class QuietCommands {
     const start = reply.pos;
     const began = this.count(session, command) < 0 ? worker.timing.begin(command.id) : 0;
     worker.pushes.reads.begin(session, false);
+    worker.counters[LATCH_HOLDS]++;
     executor.runCommand(command, args, reply);
     executor.publish();
     latch.release();

@@ -11,6 +11,8 @@ import { COUNTER } from '../stats/server-counters.ts';
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
 const LATCH_HOLDS = COUNTER.latchHolds;
+/** What `beginWait` returns for a command that waits for something else. */
+export const NO_LATCH_WAIT = -1;
 
 export interface CommandLatchDeps {
   ctx: CommandContext;
@@ -32,6 +34,8 @@ export class CommandLatches {
   private readonly doorbell: Doorbell;
   private readonly wanted: Latch[];
   private readonly uptimeMs: () => number;
+  /** True if the last attempt has failed, and no wait has begun or ended since. */
+  private wasBusy = false;
 
   constructor(deps: CommandLatchDeps) {
     this.ctx = deps.ctx;
@@ -54,7 +58,7 @@ export class CommandLatches {
       while (--i >= 0) latches[ctx.held[i]].release();
       return false;
     }
-    ctx.counters[LATCH_HOLDS]++;
+    this.countHold();
     return true;
   }
 
@@ -66,17 +70,15 @@ export class CommandLatches {
       while (--i >= 0) latches[ctx.held[i]].release();
       return false;
     }
-    ctx.counters[LATCH_HOLDS]++;
+    this.countHold();
     return true;
   }
 
   private spin(latch: Latch, shares: boolean): boolean {
     const { counters } = this.ctx;
     counters[COUNTER.latchCollisions]++;
-    const beganMs = this.uptimeMs();
-    const isTaken = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false);
-    counters[COUNTER.latchSpinMs] += this.uptimeMs() - beganMs;
-    if (isTaken) return true;
+    if (shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false)) return true;
+    this.wasBusy = true;
     counters[COUNTER.latchWaits]++;
     latch.countWait();
     return false;
@@ -93,10 +95,33 @@ export class CommandLatches {
       this.latchPriority.want(wanted, ctx.heldCount);
       ctx.counters[COUNTER.latchTurns]++;
     }
-    if (!enqueueAll(wanted, ctx.heldCount, this.doorbell)) return false;
+    this.wasBusy = !enqueueAll(wanted, ctx.heldCount, this.doorbell);
+    if (this.wasBusy) return false;
     if (priority) this.leavePriority();
-    ctx.counters[LATCH_HOLDS]++;
+    this.countHold();
     return true;
+  }
+
+  private countHold(): void {
+    this.wasBusy = false;
+    // A script without keys and a transaction without data commands take no latch.
+    if (this.ctx.heldCount > 0) this.ctx.counters[LATCH_HOLDS]++;
+  }
+
+  /**
+   * Returns the uptime for `endWait` if a busy latch is the reason why a command is parked now, else NO_LATCH_WAIT.
+   * So only commands that wait read the clock.
+   */
+  beginWait(): number {
+    const { wasBusy } = this;
+    this.wasBusy = false;
+    return wasBusy ? this.uptimeMs() : NO_LATCH_WAIT;
+  }
+
+  /** Counts the time since `beginWait` for INFO. Attempts before this call are no reason for the next wait. */
+  endWait(beganMs: number): void {
+    this.wasBusy = false;
+    if (beganMs !== NO_LATCH_WAIT) this.ctx.counters[COUNTER.latchWaitMs] += this.uptimeMs() - beganMs;
   }
 
   /** Gives up priority, so that another thread gets it. */

@@ -32,6 +32,7 @@ import { BUSY, DONE, GATE, RUN, type Verdict } from '../api/session/verdict.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
+import { COUNTER } from '../stats/server-counters.ts';
 import { type CommandLatchDeps, CommandLatches } from './command-latches.ts';
 import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './memory/huge-writes.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
@@ -53,6 +54,7 @@ const READONLY = FLAG.readonly;
 const SETTLING = INTEREST.settling;
 const OBSTACLES = INTEREST.settling | INTEREST.locks;
 const VERSIONING = PROCESS.versioning;
+const LATCH_COMMANDS = COUNTER.latchCommands;
 
 /** Memory reserved for a write besides its arguments: growth of the table, a heap page, small results. */
 const SLACK_BYTES = 1 << 20;
@@ -257,6 +259,7 @@ export class Executor {
     const mutations = this.mutations();
     const { changes } = ctx;
     const additions = changes === null ? 0 : changes.additions;
+    ctx.counters[LATCH_COMMANDS]++;
     if (this.isAhead && command.isWrite && this.time.appliesRecords) this.time.markRecord(command, args);
     try {
       if ((ctx.writes = command.isWrite) && !this.reserve(command, args)) reply.error(this.capacityError);

@@ -23,6 +23,7 @@ import type { Executor } from './executor.ts';
 const NEWEST_MS = SHARD_F64.newestMs;
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
+const LATCH_COMMANDS = COUNTER.latchCommands;
 
 /** One executor's way to run commands with `readsOnlyKeys`. The shards are those of `ctx.held`. */
 export class SharedReads {
@@ -92,7 +93,10 @@ export class SharedReads {
       if (isDone) executor.answerFailure(error, reply, start, command);
     }
     this.setReadOnly(false);
-    if (isDone && !ctx.hasMetExpiry) return true;
+    if (isDone && !ctx.hasMetExpiry) {
+      counters[LATCH_COMMANDS]++;
+      return true;
+    }
     ctx.large.dropReplies();
     reply.rewind(start);
     counters[HITS] = hits;

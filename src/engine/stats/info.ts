@@ -260,6 +260,7 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('aof_pending_bio_fsync', journals.filter((journal) => journal.written() > journal.durable()).length);
   fields.add('aof_delayed_fsync', source.syncStatistic('delayedSyncs'));
   fields.add('aof_fsyncs', source.syncStatistic('syncs'));
+  fields.add('aof_fsync_usec', Math.round(source.syncStatistic('syncMs') * 1000));
   fields.add('aof_group_commits', source.syncStatistic('commits'));
   fields.add(
     'aof_buffer_length',
@@ -291,11 +292,6 @@ const PLAIN_STATS: readonly [field: string, counter: CounterName][] = [
   ['acl_access_denied_channel', 'deniedChannels'],
   ['acl_access_denied_tls_cert', 'deniedCertificates'],
   ['acl_access_denied_db', 'deniedDatabases'],
-  ['latch_holds', 'latchHolds'],
-  ['latch_collisions', 'latchCollisions'],
-  ['latch_spin_ms', 'latchSpinMs'],
-  ['latch_waits', 'latchWaits'],
-  ['latch_turns', 'latchTurns'],
   ['forwarded_commands', 'forwardedCommands'],
   ['single_shard_commands', 'singleShardCommands'],
   ['owner_commands', 'ownerCommands'],
@@ -326,6 +322,19 @@ function highest(source: InfoSource, counter: CounterName): number {
   return Math.round(Math.max(...source.counters.perThread(counter)));
 }
 
+/** The fields are explained in docs/guide/tuning.md. */
+function latches({ counters }: InfoSource, fields: InfoFields): void {
+  const [holds, commands] = [counters.sum('latchHolds'), counters.sum('latchCommands')];
+  fields.add('latch_holds', holds);
+  fields.add('latch_commands', commands);
+  fields.add('latch_commands_per_hold', ratio(commands, holds));
+  fields.add('latch_collisions', counters.sum('latchCollisions'));
+  fields.add('latch_spin_usec', Math.round(counters.sum('latchSpinMs') * 1000));
+  fields.add('latch_waits', counters.sum('latchWaits'));
+  fields.add('latch_wait_usec', Math.round(counters.sum('latchWaitMs') * 1000));
+  fields.add('latch_turns', counters.sum('latchTurns'));
+}
+
 function stats(source: InfoSource, fields: InfoFields): void {
   const { counters, samples } = source;
   fields.add('total_connections_received', counters.sum('connectionsReceived'));
@@ -342,6 +351,7 @@ function stats(source: InfoSource, fields: InfoFields): void {
     'owner_commands_perc',
     `${ratio(counters.sum('ownerCommands') * 100, counters.sum('singleShardCommands'))}%`,
   );
+  latches(source, fields);
   const { pushes } = source;
   fields.add('pubsub_channels', pushes.channelCount());
   fields.add('pubsub_patterns', pushes.patternCount());

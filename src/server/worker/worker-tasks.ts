@@ -63,6 +63,10 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       run: () => {
         const { loadMeter, start, control } = worker;
         loadMeter.countLoop();
+        for (const latch of worker.access.latches) {
+          counters[COUNTER.latchSpinMs] += latch.spunMs;
+          latch.spunMs = 0;
+        }
         const report = loadMeter.report();
         if (report !== null) control.send({ kind: 'load-report', worker: start.worker, report });
         const hasChoice = wantedWorkers(settings.number('workers'), start.shared.maxWorkers) > 1;

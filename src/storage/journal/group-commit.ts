@@ -243,6 +243,7 @@ export class GroupCommit {
     if (always) this.deps.syncedForAlways?.(took);
     this.statistic(SYNC_STATISTIC.syncs, fds.length);
     this.statistic(SYNC_STATISTIC.commits, 1);
+    this.statistic(SYNC_STATISTIC.syncMs, took);
     if (took > DELAYED_SYNC_MS) this.statistic(SYNC_STATISTIC.delayedSyncs, 1);
     const at = GLOBAL.statistics;
     this.f64[at + SYNC_STATISTIC.lastSyncMs] = took;

@@ -100,6 +100,7 @@ export const SYNC_STATISTIC = {
   longestSyncMs: 3,
   delayedSyncs: 4,
   commits: 5,
+  syncMs: 6,
 } as const;
 
 /** Bits of GLOBAL.state. */

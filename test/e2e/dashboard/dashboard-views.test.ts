@@ -38,6 +38,7 @@ describeWith([CHROMIUM], 'the dashboard', () => {
       /µs|ms/.test((await figure(page, 'Time per command').textContent()) ?? ''),
     );
     expect(await page.getByRole('region', { name: 'Shards' }).getByRole('row').count()).toBe(3);
+    expect(Number(await figure(page, 'Shards').textContent())).toBeGreaterThanOrEqual(1);
     expect(await page.getByRole('region', { name: 'Busiest commands' }).textContent()).toContain('SET');
     expect(await page.getByRole('region', { name: 'Persistence' }).textContent()).toContain('Journal on');
   });

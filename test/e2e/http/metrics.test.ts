@@ -114,6 +114,19 @@ describe('metrics', () => {
   });
 });
 
+test('metrics show the time that commands lose behind a slow script, and that of syncs', async () => {
+  const skeinOptions = { workers: 2, shards: 1, 'connection-routing': 'even' };
+  const server = await servers.start({ options: { appendonly: 'yes', appendfsync: 'always' }, skeinOptions });
+  const [slow, other] = [await server.process.connect(), await server.process.connect()];
+  const names = ['latch_holds', 'latch_commands', 'latch_spin_seconds', 'latch_wait_seconds', 'aof_fsync_seconds'];
+  await waitUntil('all of them have grown', async () => {
+    const script = slow.must('EVAL', 'for i = 1, 20000 do redis.call("GET", KEYS[1]) end', 1, 'k');
+    await Promise.all([script, other.must('INCR', 'k')]);
+    const { samples } = parse((await server.ask('/metrics')).text);
+    return names.every((name) => samples.some((one) => one.name === `skein_${name}_total` && one.value > 0));
+  });
+});
+
 /**
  * These metrics describe the exporter itself, or features that Skein does not have. Debian's exporter also misreads
  * INFO keysizes.

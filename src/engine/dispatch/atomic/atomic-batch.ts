@@ -23,6 +23,7 @@ import { ERR, exceptionError } from '../../api/errors.ts';
 import { BUSY, DONE, GATE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
 import type { Executor } from '../executor.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
 import { KEY_IS_MOVING } from '../waiting/key-locks.ts';
@@ -226,6 +227,7 @@ export class AtomicBatch {
     if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
     // The slot table changes without latches.
     if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
+    if (before === 0) this.ctx.counters[COUNTER.latchHolds]++;
     const clock = this.executor.usageBits();
     for (let i = before; i < this.latchedCount; i++) {
       this.executor.f64s[latched[i]][NEWEST_MS] = this.ctx.nowMs;

@@ -44,6 +44,8 @@ export class ForwardedCommands {
   private readonly deps: ForwardedCommandsDeps;
   /** The sessions that wait for a reply, by request number. */
   private readonly sessions: (Session | null)[] = [];
+  /** See CommandLatches.beginWait, by request number. */
+  private readonly waitBeganMs: number[] = [];
   private readonly freeRequests: number[] = [];
 
   constructor(deps: ForwardedCommandsDeps) {
@@ -70,6 +72,7 @@ export class ForwardedCommands {
     counters[COUNTER.forwardedCommands]++;
     const request = this.freeRequests.pop() ?? this.sessions.length;
     this.sessions[request] = session;
+    this.waitBeganMs[request] = executor.latching.beginWait();
     transport.send(owner, MESSAGE.forward, encodeForward(request, command.id, session, tracks, args));
     return true;
   }
@@ -81,6 +84,7 @@ export class ForwardedCommands {
     const session = this.sessions[request];
     this.sessions[request] = null;
     this.freeRequests.push(request);
+    executor.latching.endWait(this.waitBeganMs[request]);
     if (session === null || session.peer === null) return;
     const command = executor.commands.byId[session.lastCommand];
     for (let i = replyShards(buf, start) - 1; i >= 0; i--)

@@ -24,6 +24,7 @@ import type { SlowLogClient } from '../../stats/slow-log.ts';
 import { flagsWithScript } from '../atomic/script-flags.ts';
 import type { Scripts } from '../atomic/scripts.ts';
 import { execRefused, type Transactions } from '../atomic/transactions.ts';
+import { NO_LATCH_WAIT } from '../command-latches.ts';
 import type { CommandTiming } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from '../gate.ts';
@@ -62,6 +63,8 @@ interface WaitingCommand {
   /** True if the keys that it reads are tracked for client-side caching. */
   readonly tracks: boolean;
   attempts: number;
+  /** See CommandLatches.beginWait. */
+  waitBeganMs: number;
   /** It waits for snapshot memory, and INFO counts it. */
   throttled: boolean;
   /** Long values that are copied already. */
@@ -137,6 +140,7 @@ export class WaitingCommands {
       noTouch: session.noTouch,
       tracks,
       attempts: 0,
+      waitBeganMs: this.deps.executor.latching.beginWait(),
       throttled: false,
       privates: this.deps.executor.ctx.large.leave(),
       build: null,
@@ -159,6 +163,7 @@ export class WaitingCommands {
       noTouch: message.noTouch,
       tracks: message.tracks,
       attempts: 0,
+      waitBeganMs: NO_LATCH_WAIT,
       throttled: false,
       privates: null,
       build: null,
@@ -214,6 +219,8 @@ export class WaitingCommands {
     const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
     const { large, placement } = executor.ctx;
     large.use(item.privates);
+    // The worker that has forwarded a command counts its whole wait.
+    if (item.session !== null) executor.latching.endWait(item.waitBeganMs);
     if (item.session !== null && item.session.peer === null) {
       this.abandon(item);
       return true;
@@ -243,6 +250,7 @@ export class WaitingCommands {
     if (outcome === GATE) transport.pollAgain();
     if (outcome !== DONE) {
       item.privates = large.leave();
+      item.waitBeganMs = executor.latching.beginWait();
       return false;
     }
     this.leavePriority(item);

@@ -156,6 +156,11 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   for (const [field, name] of COUNTERS) add(field, `redis_${name}`, 'counter');
   for (const [field, name] of SKEIN_GAUGES) add(field, `skein_${name}`, 'gauge');
   add('dialect_omissions', 'skein_dialect_omissions_total', 'counter');
+  add('latch_holds', 'skein_latch_holds_total', 'counter');
+  add('latch_commands', 'skein_latch_commands_total', 'counter');
+  add('latch_spin_usec', 'skein_latch_spin_seconds_total', 'counter', 1e6);
+  add('latch_wait_usec', 'skein_latch_wait_seconds_total', 'counter', 1e6);
+  add('aof_fsync_usec', 'skein_aof_fsync_seconds_total', 'counter', 1e6);
   add('total_active_defrag_time', 'skein_defrag_seconds_total', 'counter', 1000);
   add('current_active_defrag_time', 'skein_defrag_current_seconds', 'gauge', 1000);
   metrics.single(

@@ -360,3 +360,18 @@ describe('commands under one latch', () => {
     expect(pipelines.server.access.latches[0].held()).toBe(false);
   });
 });
+
+test('INFO counts the commands of holds, and nothing that takes no latch', () => {
+  const pipelines = new Pipelines({ shards: 2 });
+  const { server } = pipelines;
+  const counts = () => [...server.run('INFO', 'stats').matchAll(/^latch_(?:holds|comm\w+):(.*)/gm)].map(([, n]) => n);
+  pipelines.send([['PING'], ['EVAL', 'return 1', '0'], ['MULTI'], ['PING'], ['EXEC']]);
+  expect(counts()).toEqual(['0', '0', '0.00']);
+  pipelines.send(increments(10));
+  pipelines.send(Array(20).fill(['GET', 'counter']));
+  pipelines.send([['GET', 'counter']]);
+  expect(counts()).toEqual(['3', '31', '10.33']);
+  server.run('CONFIG', 'RESETSTAT');
+  pipelines.send([['MULTI'], ...increments(2), ['EXEC'], ['EVAL', 'return redis.call("GET", "counter")', '0']]);
+  expect(counts()).toEqual(['2', '3', '1.50']);
+});

@@ -136,6 +136,16 @@ describe('sharers', () => {
     }
   });
 
+  test('the time of spinning for sharers or for a holder is counted, and none for a free latch', () => {
+    const [writer, reader] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
+    expect([writer.acquireSpin(1000), writer.spunMs]).toEqual([true, 0]);
+    expect(reader.shareSpin(1000)).toBe(false);
+    expect(reader.spunMs).toBeGreaterThan(0.99);
+    writer.release();
+    expect([reader.tryShare(), writer.tryAcquire()]).toEqual([true, false]);
+    expect(writer.spunMs).toBeGreaterThan(0.019);
+  });
+
   test('are seen again by a holder after an earlier one has forgotten them', () => {
     const [holder, sharer] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     for (let round = 0; round < 2; round++) {

@@ -57,3 +57,23 @@ export function shardRates(before: ServerSnapshot, now: ServerSnapshot): ShardRa
     };
   });
 }
+
+export interface LatchRates {
+  /** It is null if no latch was taken. */
+  readonly commandsPerHold: number | null;
+  /** The share of the workers' busy time in which they spun for latches. */
+  readonly spinning: number;
+  /** The mean number of clients whose command was parked behind a busy latch. */
+  readonly waitingClients: number;
+}
+
+/** Returns the means of all workers between two snapshots. */
+export function latchRates(before: ServerSnapshot, now: ServerSnapshot): LatchRates {
+  const grown = (field: string) => grownBy(before.info.number(field), now.info.number(field));
+  const [holds, busyMicros] = [grown('latch_holds'), grown('eventloop_duration_sum')];
+  return {
+    commandsPerHold: holds === 0 ? null : grown('latch_commands') / holds,
+    spinning: busyMicros === 0 ? 0 : Math.min(1, grown('latch_spin_usec') / busyMicros),
+    waitingClients: grown('latch_wait_usec') / secondsBetween(before, now) / 1e6,
+  };
+}

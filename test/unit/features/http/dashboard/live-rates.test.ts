@@ -4,7 +4,7 @@ import {
   percentilesBetween,
   sampleBetween,
 } from '../../../../../src/features/http/dashboard/load-sample.ts';
-import { commandRates, shardRates } from '../../../../../src/features/http/dashboard/page/live-rates.ts';
+import { commandRates, latchRates, shardRates } from '../../../../../src/features/http/dashboard/page/live-rates.ts';
 import { RANGES, SampleHistory } from '../../../../../src/features/http/dashboard/page/sample-history.ts';
 import {
   InfoFields,
@@ -91,6 +91,14 @@ describe('rates between two snapshots', () => {
     const later = { ...shard, latchWaits: 30, busyMicros: 500_000 };
     const [rates] = shardRates(snapshot(0, [], { shards: [shard] }), snapshot(2, [], { shards: [later] }));
     expect(rates).toEqual({ keys: 1, bytes: 2, load: 0.25, latchWaits: 15, unsynced: 5 });
+  });
+
+  test('latch figures are those of the time between, and an idle server has no commands per hold', () => {
+    const fields = ['latch_holds', 'latch_commands', 'latch_spin_usec', 'eventloop_duration_sum', 'latch_wait_usec'];
+    const info = (...values: number[]) => fields.map((field, i) => `${field}:${values[i]}`);
+    const [before, now] = [snapshot(0, info(10, 10, 5, 100, 1e6)), snapshot(2, info(20, 170, 255, 1100, 7e6))];
+    expect(latchRates(before, now)).toEqual({ commandsPerHold: 16, spinning: 0.25, waitingClients: 3 });
+    expect(latchRates(now, now)).toEqual({ commandsPerHold: null, spinning: 0, waitingClients: 0 });
   });
 });
 

@@ -1,12 +1,27 @@
 /** Shows the contents of each shard, and the load of shards and threads. */
-import { shardRates } from '../live-rates.ts';
+import { Fact } from '../card-parts.tsx';
+import { latchRates, shardRates } from '../live-rates.ts';
 import { LoadBar } from '../load-bar.tsx';
 import type { ServerSnapshot } from '../server-snapshot.ts';
-import { shortBytes, shortNumber } from '../units.ts';
+import { percent, shortBytes, shortNumber } from '../units.ts';
 
 interface Snapshots {
   readonly before: ServerSnapshot | null;
   readonly now: ServerSnapshot;
+}
+
+/** Shows what the latches of all shards cost. */
+function LatchFacts({ before, now }: Snapshots) {
+  const { commandsPerHold, spinning, waitingClients } = latchRates(before ?? now, now);
+  return (
+    <div class="part">
+      <dl>
+        <Fact name="Commands per latch hold">{commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}</Fact>
+        <Fact name="Busy time lost to latches">{percent(spinning)}</Fact>
+        <Fact name="Clients waiting for latches">{shortNumber(waitingClients)}</Fact>
+      </dl>
+    </div>
+  );
 }
 
 /** Shows a row per shard. Loads and waits are means since `before`, and 0 while that is null. */
@@ -17,6 +32,7 @@ export function ShardTable({ before, now }: Snapshots) {
       <header>
         <h2 id="shards">Shards</h2>
       </header>
+      <LatchFacts before={before} now={now} />
       <table>
         <thead>
           <tr>
