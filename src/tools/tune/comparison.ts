@@ -41,7 +41,8 @@ function rewriteEnded(target: LoadTarget): Promise<void> {
   });
 }
 
-async function renewData(target: LoadTarget, workload: Workload): Promise<void> {
+/** Replaces the data of a server by the keys of the workload. */
+export async function renewData(target: LoadTarget, workload: Workload): Promise<void> {
   await withLink(target, (link) => ask(link, 'FLUSHALL'));
   await createKeys(target, workload);
   await inTime(rewriteEnded(target));

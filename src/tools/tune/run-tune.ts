@@ -4,6 +4,8 @@ import { constants } from 'node:os';
 import { askPassword } from '../cli/ask-password.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { compareSettings, minTrialMs, type TestBed } from './comparison.ts';
+import { limitSentences } from './limit.ts';
+import { measureEvidence } from './limit-evidence.ts';
 import { LoadGenerator } from './load-generator.ts';
 import { keysThatFit, watchFreeSpace } from './machine-capacity.ts';
 import { adviceFor, factLines, type MachineFacts, machineFacts } from './machine-facts.ts';
@@ -17,6 +19,10 @@ import { aligned, configLines, doubtsOf, durabilityNotes, trialCells, winnerText
 import { showLines, showProgress, showSentences } from './tune-screen.ts';
 import { TUNE_USAGE } from './tune-usage.ts';
 import { USUAL_WORKLOAD, workloadText } from './workload.ts';
+
+/** The run that finds the limit gets this share of the time, and at least enough for the workers to spread the load. */
+const LIMIT_SHARE = 0.05;
+const MIN_LIMIT_MS = 3000;
 
 class Interrupted extends Error {
   readonly status: number;
@@ -124,7 +130,7 @@ async function showMachine(servers: TrialServers, { dir }: TuneOptions): Promise
 
 function search(plan: SearchPlan, bed: TestBed): Promise<Findings> {
   const began = performance.now();
-  const time = () => `${Math.round((performance.now() - began) / 1000)} of ${plan.budgetMs / 1000} s`;
+  const time = () => `${Math.round((performance.now() - began) / 1000)} of ${Math.round(plan.budgetMs / 1000)} s`;
   return searchSettings(plan, {
     nowMs: () => performance.now(),
     async compare(title, candidates, ms) {
@@ -139,7 +145,14 @@ function search(plan: SearchPlan, bed: TestBed): Promise<Findings> {
 async function tune(servers: TrialServers, recording: Recording, options: TuneOptions): Promise<void> {
   const { choices, goal, rounds, seconds } = options;
   const fsync = [...new Set([recording.fsync ?? 'everysec', ...options.comparedFsync])];
-  const plan = { choices, fsync, goal, budgetMs: 1000 * seconds, minTrialMs: minTrialMs(rounds) };
+  const limitMs = Math.max(MIN_LIMIT_MS, LIMIT_SHARE * 1000 * seconds);
+  const plan = {
+    choices,
+    fsync,
+    goal,
+    budgetMs: Math.max(0, 1000 * seconds - limitMs),
+    minTrialMs: minTrialMs(rounds),
+  };
   const keys = keysThatFit(recording.workload, await showMachine(servers, options), maxServers(plan), seconds);
   const fewerKeys =
     keys < recording.workload.keys
@@ -152,9 +165,14 @@ async function tune(servers: TrialServers, recording: Recording, options: TuneOp
   ]);
   const generator = new LoadGenerator(options.loadThreads);
   const bed = { servers, generator, workload: { ...recording.workload, keys }, rounds };
-  const found = await search(plan, bed).finally(() => generator.close());
+  const measure = async () => {
+    const found = await search(plan, bed);
+    showProgress('Looking for the limit');
+    return { found, evidence: await measureEvidence(bed, found.winner, limitMs) };
+  };
+  const { found, evidence } = await measure().finally(() => generator.close());
   showSentences('Other durability: your decision, not part of the result', durabilityNotes(found, goal));
   showSentences('Limits of this measurement', [...doubtsOf(found, goal), ...gapsOf(recording), ...fewerKeys]);
-  showSentences('Result', [winnerText(found, goal)]);
+  showSentences('Result', [winnerText(found, goal), ...limitSentences(evidence)]);
   showLines('For the configuration file', configLines(found));
 }

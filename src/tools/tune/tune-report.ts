@@ -6,10 +6,12 @@ import type { Findings } from './settings-search.ts';
 import { DURABILITIES, durabilityLines, TUNED } from './trial-settings.ts';
 import { changeOf, type Goal, spreadOf, verdictOf } from './verdict.ts';
 
-const SATURATED = 0.9;
+/** A thread that is busy for this share of the time can do no more. */
+export const SATURATED = 0.9;
 const NOISY = 0.1;
 
-const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
+/** Formats a share without its sign, in whole percent. */
+export const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
 const signed = (change: number) => `${change < 0 ? '-' : '+'}${percent(change)}`;
 const isSaturated = ({ runs }: Trial) => mediansOf(runs).generatorBusy > SATURATED;
 

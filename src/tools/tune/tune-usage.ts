@@ -1,8 +1,9 @@
 /** The text of `skein tune --help`. */
 export const TUNE_USAGE = `Usage: skein tune [options]
 
-Finds the settings that serve a workload best on this machine. It measures
-servers of its own in a temporary directory, and uses all cores while it runs.
+Finds the settings that serve a workload best on this machine, and what limits
+it: the clients, a hot shard, the disk or the cores. It measures servers of its
+own in a temporary directory, and uses all cores while it runs.
 
 Workload
   --mix get=10,set=1     Commands and their weights

@@ -47,6 +47,7 @@ test('measures a saved workload, and a server starts with the suggested config',
   expect(text).toMatch(/LPUSH 75 %, RPOP 25 %.* 3 clients.*a sync takes/s);
   expect(text.match(/^ +[12] +2 +slot +auto +always +[\d,.]+\*?( +\d+\.\d\d){3} /gm)?.length).toBeGreaterThanOrEqual(2);
   expect(text).toContain('The time did not suffice for');
+  expect(text).toMatch(/The limit is .*Cores: \d\.\d used by the server.*Latches: 1\.0 commands per hold/s);
   rmSync(join(directory, 'load.json'));
   expectUntouched();
   const config = text.split('For the configuration file\n')[1];
