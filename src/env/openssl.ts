@@ -42,7 +42,7 @@ function bind({ foreign }: Libc) {
     PEM_read_bio_X509_AUX: pemReader('PEM_read_bio_X509_AUX'),
     PEM_read_bio_PrivateKey: pemReader('PEM_read_bio_PrivateKey'),
     PEM_read_bio_DHparams: pemReader('PEM_read_bio_DHparams'),
-    i2d_X509_bio: toInt('i2d_X509_bio', pointer, pointer),
+    PEM_write_bio_X509: toInt('PEM_write_bio_X509', pointer, pointer),
     X509_free: toVoid('X509_free', pointer),
     X509_STORE_add_cert: toInt('X509_STORE_add_cert', pointer, pointer),
     X509_verify_cert_error_string: toPointer('X509_verify_cert_error_string', long),

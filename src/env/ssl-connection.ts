@@ -173,12 +173,15 @@ export class SslConnection {
     return this.isOpen && call.SSL_get0_peer_certificate(this.ssl) !== 0n && call.SSL_get_verify_result(this.ssl) === 0;
   }
 
-  /** Returns the client's certificate in DER, or null unless it `isCertified`. */
+  /**
+   * Returns the client's certificate in PEM, or null unless it `isCertified`. DER would not do: Node.js first searches
+   * any input for PEM, and would take an unchecked certificate that the client has put into its own.
+   */
   certificate(): Buffer | null {
     if (!this.isCertified) return null;
     const { library } = this;
     return library.withBio(Buffer.alloc(0), (bio) => {
-      const result = library.call.i2d_X509_bio(bio, library.call.SSL_get0_peer_certificate(this.ssl));
+      const result = library.call.PEM_write_bio_X509(bio, library.call.SSL_get0_peer_certificate(this.ssl));
       library.check(result === 1, "the client's certificate");
       return library.drain(bio);
     });

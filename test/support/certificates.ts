@@ -34,6 +34,7 @@ const SHA256_WITH = {
 const COMMON_NAME = [0x55, 4, 3];
 const BASIC_CONSTRAINTS = [0x55, 29, 19];
 const ALTERNATIVE_NAMES = [0x55, 29, 17];
+const UNKNOWN_EXTENSION = [0x2a, 3, 4];
 const YEAR_MS = 365 * 86_400_000;
 
 const nameOf = (name: string): Buffer =>
@@ -53,13 +54,13 @@ function pem(title: string, bytes: Buffer): string {
 /**
  * Creates a certificate for localhost, signed by `issuer`. Without an issuer it is a CA certificate. `kind` is the key
  * type: RSA is more common on servers, but slower. `uris` are further alternative names. `validFromMs` begins the two
- * years for which it is valid.
+ * years for which it is valid. `note` is the content of an extension that means nothing.
  */
 export function makeCertificate(
   name: string,
   issuer?: Certificate,
   kind: 'ec' | 'rsa' = 'ec',
-  { uris = [] as string[], validFromMs = Date.now() - YEAR_MS } = {},
+  { uris = [] as string[], validFromMs = Date.now() - YEAR_MS, note = '' } = {},
 ): Certificate {
   const { publicKey, privateKey } =
     kind === 'ec'
@@ -79,6 +80,7 @@ export function makeCertificate(
     der(
       0xa3,
       sequence(
+        ...(note === '' ? [] : [extension(UNKNOWN_EXTENSION, Buffer.from(note))]),
         extension(BASIC_CONSTRAINTS, isAuthority ? sequence(der(TAG.boolean, [255])) : sequence()),
         extension(
           ALTERNATIVE_NAMES,

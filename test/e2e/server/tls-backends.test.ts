@@ -163,6 +163,15 @@ describe.each(BACKENDS)('through %s', (backend) => {
     await waitUntil('the session has expired', isOver, undefined, 200);
   });
 
+  test('a certificate that carries the text of another one gets its own user', async () => {
+    for (const user of ['client', 'boss']) await admin.must('ACL', 'SETUSER', user, 'on', '+@all');
+    await set('tls-auth-clients-user', 'CN');
+    const { cert, key } = makeCertificate('client', AUTHORITY, 'ec', { note: `\n${makeCertificate('boss').cert}` });
+    const client = await tlsClient(port, { cert, key });
+    expect(await client.must('ACL', 'WHOAMI')).toBe('client');
+    client.close();
+  });
+
   test('a handshake that stalls ends after `timeout`', async () => {
     await set('timeout', 1);
     const socket = net.connect(port, '127.0.0.1').resume();
