@@ -9,6 +9,11 @@ const COLORS = ['#6e7781', '#afb8c1', '#218bff', '#80ccff'];
 const TEXT = { color: '#768390' };
 const PEERS = 2;
 
+interface Bar {
+  readonly value: number;
+  readonly text: string;
+}
+
 function draw(title: string, footnote: string, height: number, option: EChartsCoreOption): string {
   const chart = init(null, null, { renderer: 'svg', ssr: true, width: WIDTH, height });
   chart.setOption({
@@ -28,22 +33,48 @@ function draw(title: string, footnote: string, height: number, option: EChartsCo
 
 /** Draws a group of bars for each load. `micros` has the CPU time per command of each server, the peers first. */
 export function cpuChart(servers: readonly string[], micros: ReadonlyMap<string, number[]>, footnote: string): string {
-  const bar = (ofLoad: number[], server: number) => {
+  const bar = (ofLoad: number[], server: number): Bar => {
     const value = ofLoad[server] / Math.min(...ofLoad.slice(0, PEERS));
-    const formatter = `${ofLoad[server].toFixed(2)} µs${server < PEERS ? '' : ` · ${value.toFixed(2)}×`}`;
-    return { value, label: { ...TEXT, show: true, position: 'right', fontSize: 11, formatter } };
+    return { value, text: `${ofLoad[server].toFixed(2)} µs${server < PEERS ? '' : ` · ${value.toFixed(2)}×`}` };
   };
-  const title = 'CPU per command, × the better of Redis and Valkey. Shorter is better.';
-  return draw(title, footnote, TOP + BOTTOM + 16 * servers.length * micros.size, {
+  return drawBars(
+    'CPU per command, × the better of Redis and Valkey. Shorter is better.',
+    footnote,
+    servers,
+    micros,
+    bar,
+  );
+}
+
+/** Works like `cpuChart`. `rates` has the commands per second of each server. */
+export function rateChart(servers: readonly string[], rates: ReadonlyMap<string, number[]>, footnote: string): string {
+  const bar = (ofLoad: number[], server: number): Bar => {
+    const value = ofLoad[server] / Math.max(...ofLoad.slice(0, PEERS));
+    return { value, text: `${(ofLoad[server] / 1000).toFixed(0)}k${server < PEERS ? '' : ` · ${value.toFixed(2)}×`}` };
+  };
+  const title = 'Commands per second, × the better of Redis and Valkey. Longer is better.';
+  return drawBars(title, footnote, servers, rates, bar);
+}
+
+function drawBars(
+  title: string,
+  footnote: string,
+  servers: readonly string[],
+  loads: ReadonlyMap<string, number[]>,
+  barOf: (ofLoad: number[], server: number) => Bar,
+): string {
+  const label = { ...TEXT, show: true, position: 'right', fontSize: 11 };
+  const labelled = ({ value, text }: Bar) => ({ value, label: { ...label, formatter: text } });
+  return draw(title, footnote, TOP + BOTTOM + 16 * servers.length * loads.size, {
     grid: { left: 160, right: 110, top: TOP, bottom: BOTTOM },
     xAxis: { show: false, min: 0, max: 'dataMax' },
-    yAxis: { type: 'category', inverse: true, data: [...micros.keys()], axisLine: { show: false }, axisLabel: TEXT },
+    yAxis: { type: 'category', inverse: true, data: [...loads.keys()], axisLine: { show: false }, axisLabel: TEXT },
     series: servers.map((name, server) => ({
       name,
       type: 'bar',
       silent: true,
       barCategoryGap: '20%',
-      data: [...micros.values()].map((ofLoad) => bar(ofLoad, server)),
+      data: [...loads.values()].map((ofLoad) => labelled(barOf(ofLoad, server))),
     })),
   });
 }

@@ -9,14 +9,17 @@
  * that of another commit. Both may be repeated.
  */
 import { availableParallelism } from 'node:os';
+import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { LoadGenerator, type Run } from '../../../src/tools/tune/load-generator.ts';
 import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
+import { infoFields } from '../../../src/tools/tune/server-questions.ts';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
+import { rateChart } from '../../support/charts.ts';
 import { serverOfTree, unpackCommit } from '../../support/earlier-commit.ts';
 import { peers } from '../../support/peers.ts';
-import { ResultPage } from '../../support/result-page.ts';
+import { conditions, ResultPage } from '../../support/result-page.ts';
 import { bundledSkein, settingsOf, tableHead, tableLine } from '../../support/run-options.ts';
 import { type CoreLoad, LOADS, prepare, taggedLoad } from './core-loads.ts';
 
@@ -29,6 +32,17 @@ const PEER_SETTLING_MS = 100;
 /** V8 compiles the code of each worker during this time. */
 const WARM_MS = 5000;
 const DATA_PIPELINE = 2000;
+/** The loads of the chart, with their labels. */
+const CHARTED: Readonly<Record<string, string>> = {
+  'GET -P 128': 'GET',
+  'SET -P 128': 'SET',
+  'SET with journal -P 128': 'SET with journal',
+  'MGET of 10 -P 16': 'MGET of 10',
+  'MSET of 5 -P 16': 'MSET of 5',
+  'a rate limiter by EVAL -P 16': 'a rate limiter by EVAL',
+  'ZRANK of one key -P 128': 'ZRANK of one key',
+  'INCR of one key -P 128': 'INCR of one key',
+};
 
 const text = { type: 'string' } as const;
 const { values } = parseArgs({
@@ -135,6 +149,44 @@ function cellOf(runs: readonly Run[]): string {
   return `${(perSecond / 1000).toFixed(0)}, ${p99Ms.toFixed(1)}, ${((perSecond * cpuMicros) / 1e6).toFixed(1)}`;
 }
 
+/** Returns the rate of the fastest contender whose title begins like this. */
+function bestRate(name: string, contenders: readonly Contender[], all: Run[][]): number {
+  const own = all.filter((_, i) => contenders[i].title.startsWith(name));
+  return Math.max(...own.map((runs) => mediansOf(runs).perSecond));
+}
+
+/** Returns the row of `cross-shard ring` beside default settings. */
+async function ringRow(generator: LoadGenerator, load: CoreLoad): Promise<string> {
+  const usual: Contender = { title: '', kind: 'judged', command: await bundledSkein() };
+  const [own, ring] = await measure(generator, [usual, { ...usual, skeinOptions: { 'cross-shard': 'ring' } }], load);
+  const ratio = median(ring.map((run, round) => run.perSecond / own[round].perSecond));
+  return tableLine([`${load.title} -P ${load.pipeline}`, cellOf(own), cellOf(ring), ratio.toFixed(2), '≥ 0.7']);
+}
+
+/** Returns what a new server does one second after a load has begun in which each client keeps to one slot. */
+async function afterOneSecond(generator: LoadGenerator): Promise<{ workers: number; atOwner: number }> {
+  const load = taggedLoad(clients);
+  const requests = prepare(load, clients);
+  const group = new ServerGroup();
+  try {
+    const server = await startProcess(group, { title: '', kind: 'judged', command: await bundledSkein() }, load);
+    const client = await server.connect();
+    const read = async (afterMs: number) => {
+      await setTimeout(afterMs);
+      const info = infoFields(String(await client.must('INFO')));
+      return ['serving_workers', 'owner_commands', 'single_shard_commands'].map((name) => Number(info.get(name)));
+    };
+    const [before, after] = await Promise.all([
+      read(1000),
+      read(1200),
+      generator.measure({ port: server.port }, requests, 1400, 0),
+    ]);
+    return { workers: before[0], atOwner: (after[1] - before[1]) / (after[2] - before[2]) };
+  } finally {
+    await group.removeAll();
+  }
+}
+
 const contenders = await chooseContenders();
 const judged = contenders.filter(({ kind }) => kind === 'judged');
 const generator = new LoadGenerator(Math.ceil(CORES / CORES_PER_LOAD_THREAD));
@@ -148,6 +200,8 @@ page.add(
   '',
   tableHead(['', ...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`), 'goal']),
 );
+const SERIES = [...peers().map(([title]) => title), 'Skein, default', 'Skein, one worker'];
+const charted = new Map<string, number[]>();
 for (const load of [...LOADS, taggedLoad(clients)]) {
   const title = `${load.title} -P ${load.pipeline}`;
   if (!new RegExp(values.only).test(title)) continue;
@@ -158,6 +212,29 @@ for (const load of [...LOADS, taggedLoad(clients)]) {
       .join(', '),
   );
   page.add(tableLine([title, ...all.map(cellOf), ...ratios, load.goal]));
+  if (title in CHARTED)
+    charted.set(
+      CHARTED[title],
+      SERIES.map((name) => bestRate(name, contenders, all)),
+    );
+}
+if (values.only + values.servers === '')
+  page.addChart('cores.svg', 'Commands per second', rateChart(SERIES, charted, conditions()));
+if (new RegExp(values.only).test('rings')) {
+  page.add('', '## Rings', '', tableHead(['', 'default', '`cross-shard ring`', 'ratio', 'goal']));
+  for (const load of LOADS.slice(0, 2)) page.add(await ringRow(generator, load));
+}
+if (new RegExp(values.only).test('the first second')) {
+  const [starts] = await inTurns([generator], rounds, afterOneSecond);
+  page.add(
+    '',
+    '## The first second',
+    '',
+    'A new server gets the load in which each client keeps to one hash tag. One second later, in each round:',
+    '',
+    `- workers that serve: ${starts.map(({ workers }) => workers).join(', ')}`,
+    `- commands that run at the owner of their shard: ${starts.map(({ atOwner }) => `${(100 * atOwner).toFixed(0)} %`).join(', ')}`,
+  );
 }
 page.save();
 await generator.close();
