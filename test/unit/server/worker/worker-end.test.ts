@@ -23,6 +23,7 @@ function ends(inProcess: InProcess): boolean {
     durability: { drainAll() {} },
     doorbell: { close() {} },
     transport: { close() {} },
+    sslServer: { close() {} },
     control: { send() {} },
     host: { exit: () => (hasEnded = true) },
   } as unknown as WorkerThread);
