@@ -47,6 +47,8 @@ export interface ShardMaintenanceDeps {
 
 /** Does one thread's periodic work on its shards, within a time budget for each tick. */
 export class ShardMaintenance {
+  /** True if the last tick has left a latch closed. No reads share that one, so the next tick should come soon. */
+  isKeptOut = false;
   private readonly deps: ShardMaintenanceDeps;
   /** The shard that this tick begins with. */
   private first = 0;
@@ -63,6 +65,7 @@ export class ShardMaintenance {
     const { latches, owns, isAbandoned, uptimeMs, time } = this.deps;
     const beganMs = uptimeMs();
     let more = false;
+    this.isKeptOut = false;
     // Each tick begins with another shard, because one shard can use up a tick.
     const shards = latches.length;
     this.first = (this.first + 1) % shards;
@@ -73,8 +76,8 @@ export class ShardMaintenance {
       const endMs = beganMs + (isAhead ? AHEAD_BUDGET_MS : TICK_BUDGET_MS);
       let again = true;
       while (again && uptimeMs() < endMs) again = this.slice(shard, nowMs);
-      // Reads do not share a latch that the failed slice has closed, so the next slice should come soon.
-      more = more || again || latches[shard].isClosed;
+      more = more || again;
+      this.isKeptOut ||= latches[shard].isClosed;
     }
     return more;
   }

@@ -56,6 +56,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
       return more;
     });
     latency.time('aof-write', () => durability.drainAll());
+    if (!hasMore && shards.isKeptOut) hurry();
     if (!hasMore || scheduled) return;
     scheduled = true;
     host.soon(() => {
