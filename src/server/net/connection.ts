@@ -27,6 +27,7 @@
 import type { Peer, Session } from '../../engine/api/session/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
+import { MAX_RUN_REPLY_BYTES } from '../../engine/dispatch/rings/forwarded-runs.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
@@ -227,7 +228,8 @@ export class Connection implements Peer, OutputOwner {
     const { dispatcher, reply, limits } = thread;
     const { pipelineBatch } = dispatcher;
     const { ctx } = thread.executor;
-    const open = session.server.users.isOpen;
+    const { settings, users } = session.server;
+    const open = users.isOpen;
     const { isAnonymous } = this;
     const capacity = this.output.hardCapacity();
     let endsAt = reply.pos + Math.min(limits.batchBytes, capacity);
@@ -263,7 +265,9 @@ export class Connection implements Peer, OutputOwner {
           this.parkedBytes = args.ends[args.count - 1] - args.starts[0];
           return pos;
         }
-        if (ctx.hasWorkedLong) {
+        // A new reading of the clock also brings the settings that CONFIG SET has changed.
+        if (ctx.hasWorkedLong || settings.needsRefresh) {
+          if (settings.needsRefresh) thread.batchClock.expire();
           ctx.openBudget = null;
           untilClock = 0;
         }
@@ -297,6 +301,7 @@ export class Connection implements Peer, OutputOwner {
     return (
       i + 1 < count &&
       args[i].located !== 0 &&
+      limits.loggedReplyBytes > MAX_RUN_REPLY_BYTES &&
       dispatcher.isForwarded(args[i].keyShard) &&
       dispatcher.pipelines.begin(this.session, buf, pos, Math.min(end, pos + limits.loggedRequestBytes - 1))
     );
@@ -402,8 +407,11 @@ export class Connection implements Peer, OutputOwner {
 
   complete(answer: Buffer, inputBytes = 0): void {
     if (this.closed) return;
-    if (inputBytes > 0) this.input.skip(inputBytes);
     const { session } = this;
+    if (inputBytes > 0) {
+      this.input.skip(inputBytes);
+      this.thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
+    }
     const { spliced } = session;
     const replyBytes = spliced === null ? answer : spliced.fill(answer);
     if (replyBytes === null) return;

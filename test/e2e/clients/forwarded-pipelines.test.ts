@@ -1,4 +1,5 @@
 /** Pipelines with `cross-shard ring` (src/engine/dispatch/rings/forwarded-pipelines.ts). */
+import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
@@ -113,4 +114,57 @@ test('clients that leave in the middle of a pipeline keep no worker from retirin
   await admin.must('CONFIG', 'SET', 'workers', 1);
   await waitUntil('the retirement', async () => (await infoNumber(admin, 'workers_retiring')) === 0);
   expect(await admin.pipeline(increments(16))).toHaveLength(16);
+});
+
+test.each(KEYS.slice(0, 4))('the commands behind CONFIG SET and ACL SETUSER see their change (%s)', async (one) => {
+  const server = await start();
+  const [client, waiter] = [await server.connect(), await server.connect()];
+  const reads = Array<Command>(2).fill(['EXISTS', one]);
+  await client.must('ACL', 'SETUSER', 'waiter', 'on', 'nopass', '~*', '+@all');
+  await waiter.must('AUTH', 'waiter', 'any');
+  for (let round = 0; round < 20; round++) {
+    await client.pipeline([
+      ['DEL', one],
+      ['ACL', 'SETUSER', 'waiter', '+blpop'],
+      ['CONFIG', 'SET', 'list-max-listpack-size', 128],
+    ]);
+    const popped = waiter.pipelineRaw([['BLPOP', one, 0]]);
+    await waitUntil('the block', async () => (await infoNumber(client, 'blocked_clients')) === 1);
+    const replies = await client.pipeline([
+      ...reads,
+      ['ACL', 'SETUSER', 'waiter', '-blpop'],
+      ['CONFIG', 'SET', 'list-max-listpack-size', 1],
+      ['RPUSH', one, 'x', 'y', 'z'],
+      ...reads,
+      ['OBJECT', 'ENCODING', one],
+    ]);
+    expect([String(await popped).slice(0, 7), replies.at(-1)]).toEqual(['-NOPERM', 'quicklist']);
+  }
+});
+
+test('CLIENT LIST and COMMANDLOG see forwarded commands, and their replies stop at the limit of output', async () => {
+  const server = await start({ 'client-output-buffer-limit': ['normal', '1mb', 0, 0] });
+  const admin = await server.connect();
+  await admin.pipeline(KEYS.map((one) => ['SADD', one, 'x'.repeat(50_000)]));
+  for (const threshold of [1000, 40_000]) {
+    await admin.must('CONFIG', 'SET', 'commandlog-reply-larger-than', threshold);
+    await admin.must('COMMANDLOG', 'RESET', 'large-reply');
+    await admin.pipeline(KEYS.map((one) => ['SMEMBERS', one]));
+    expect(await admin.must('COMMANDLOG', 'LEN', 'large-reply')).toBe(KEYS.length);
+  }
+  const peakBytes = () =>
+    Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))![1]) * 1024;
+  const before = process.platform === 'linux' ? peakBytes() : null;
+  for (const one of KEYS) {
+    const client = await server.connect();
+    await client.pipeline(Array<Command>(2).fill(['SCARD', one]));
+    expect(await admin.must('CLIENT', 'LIST')).toContain('cmd=scard');
+    await expect(
+      client.pipeline([
+        ['SRANDMEMBER', one, -10_000],
+        ['SCARD', one],
+      ]),
+    ).rejects.toThrow();
+  }
+  if (before !== null) expect(peakBytes() - before).toBeLessThan(200 * 2 ** 20);
 });

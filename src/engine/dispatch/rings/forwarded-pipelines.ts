@@ -237,7 +237,8 @@ export class ForwardedPipelines {
   }
 
   private goesOn({ session, next, runEnd, count, replies }: Trip): boolean {
-    return next === runEnd && next < count && replies.pos <= MAX_RUN_REPLY_BYTES && session.peer !== null;
+    if (session.peer === null || this.deps.server.clients.killWanted(session.record)) return false;
+    return next === runEnd && next < count && replies.pos <= MAX_RUN_REPLY_BYTES;
   }
 
   private end(number: number, trip: Trip): void {

@@ -18,8 +18,10 @@ import { RESULT, RESULT_BYTES, RESULT_FLAG, RUN, RUN_BYTES } from './run-message
 
 /** A run stops after the command that brings its replies over this size. */
 export const MAX_RUN_REPLY_BYTES = 16 * 1024;
-/** With the replies of the other runs, this still fits into a message. */
-const MAX_RESULTS_BYTES = 2 ** 29 + 2 ** 28;
+/** No further run begins once the results have this size. */
+const MAX_RESULTS_BYTES = 2 ** 20;
+/** With the other results, a reply of this size still fits into a message. */
+const MAX_REPLY_BYTES = 2 ** 30 - 2 * MAX_RESULTS_BYTES;
 const NO_ARGS = new Args(0);
 
 export interface ForwardedRunsDeps {
@@ -62,16 +64,18 @@ export class ForwardedRuns {
   run(buf: Buffer, start: number, end: number): Buffer {
     const { server, executor, timing, reply, counters } = this.deps;
     const entries = end - 4 - buf.readInt32LE(end - 4) * RUN_BYTES;
+    // The sender may have changed both a moment ago, and a command here may serve a blocked client.
+    server.settings.refresh();
+    server.users.sync();
     const { resp, max } = reply;
     const resultsAt = reply.mark();
     this.pipeline.read(this.reader, buf, start, entries, buf.readInt32LE(entries + RUN.db));
     this.pipeline.locateOnly();
     executor.clockMs = server.nowMs();
     timing.openSegment(counters[COUNTER.commandsProcessed]);
-    reply.max = resultsAt + MAX_RESULTS_BYTES;
     for (let at = entries, first = 0; at < end - 4; at += RUN_BYTES) {
       const commands = buf.readInt32LE(at + RUN.commands);
-      this.runOne(buf, at, first, first + commands, reply.pos - resultsAt < MAX_RESULTS_BYTES / 2);
+      this.runOne(buf, at, first, first + commands, reply.pos - resultsAt < MAX_RESULTS_BYTES);
       first += commands;
     }
     timing.closeSegment(counters[COUNTER.commandsProcessed], -1, NO_ARGS, this.client);
@@ -85,7 +89,7 @@ export class ForwardedRuns {
   /** Writes the result of the run whose entry is at buf[at]. Its commands have the indexes `from` to `end` - 1. */
   private runOne(buf: Buffer, at: number, from: number, end: number, mayRun: boolean): void {
     const { session, pipeline } = this;
-    const { executor, reply, facts, pipelineBatch } = this.deps;
+    const { server, executor, reply, facts, pipelineBatch } = this.deps;
     const bits = buf.readInt32LE(at + RUN.stateBits);
     session.db = buf.readInt32LE(at + RUN.db);
     session.noTouch = buf[at + RUN.noTouch] !== 0;
@@ -93,6 +97,7 @@ export class ForwardedRuns {
     session.newCommands = 0;
     reply.resp = buf[at + RUN.resp] === 3 ? 3 : 2;
     const header = reply.pos;
+    reply.max = header + RESULT_BYTES + Math.min(executor.memory.maxReplyBytes, MAX_REPLY_BYTES);
     if (!reply.reserve(RESULT_BYTES)) throw new Error('there is no memory for the result of a run');
     const repliesAt = (reply.pos += RESULT_BYTES);
     const stopAt = repliesAt + MAX_RUN_REPLY_BYTES;
@@ -104,6 +109,10 @@ export class ForwardedRuns {
     ) {
       before = next;
       next = pipelineBatch.runHolds(session, pipeline, next, end, stopAt, bits, this.client);
+    }
+    if (reply.pos > stopAt) {
+      const bytes = reply.pos - pipelineBatch.hold.lastReplyAt;
+      server.sizeLogs.recordReply(pipeline.commands[next - 1], pipeline.args[next - 1], bytes, this.client);
     }
     const { touchedCount, wrote, shown } = executor.batch;
     let flags = (wrote ? RESULT_FLAG.wrote : 0) | (touchedCount > 1 ? RESULT_FLAG.wide : 0);

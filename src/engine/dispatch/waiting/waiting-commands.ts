@@ -414,15 +414,16 @@ export class WaitingCommands {
   }
 
   /** Delivers the reply, which begins at `start` of the reply buffer. */
-  private answer({ session, command, args, sender, request }: WaitingCommand, start: number): void {
+  private answer(item: WaitingCommand, start: number): void {
+    const { session, command, args, sender, request } = item;
     const { replies, forwarded, server } = this.deps;
     const { sizeLogs, hotKeys } = server;
     const bytes = this.deps.reply.pos - start;
     if (session !== null && session.blocked !== null) return session.peer?.waits();
     if (session?.isDeferred) return;
     if (hotKeys.isActive) hotKeys.end(command, args, bytes);
+    sizeLogs.recordReply(command, args, bytes, this.clientOf(item));
     if (session === null) return forwarded.sendReply(sender, request, start);
-    sizeLogs.recordReply(command, args, bytes, session);
     replies.finish(session, command, start);
     // The rest of a spliced reply comes from other threads.
     if (session.spliced === null) replies.complete(session, start);
