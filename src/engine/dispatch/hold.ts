@@ -144,7 +144,7 @@ export class Hold {
       if (!(isTimed ? this.stepTimed(command, args, i) : this.step(command, args))) break;
       i++;
       this.lastReplyAt = start;
-      executor.batch.replies?.add(session, start, reply.pos);
+      if (!ctx.large.active) executor.batch.replies?.add(session, start, reply.pos);
       this.hasFailed = reply.pos > start && reply.buf[start] === MINUS;
       if (!this.hasFailed) this.commandStats.called(command.id, 0, false);
       continues =
@@ -215,7 +215,11 @@ export class Hold {
     counters[COMMANDS_PROCESSED] += to - from;
     session.newCommands += to - from;
     session.lastCommand = last.id;
-    if (this.ctx.large.active) this.executor.finishLarge(this.reply, this.lastReplyAt, last);
+    if (this.ctx.large.active) {
+      this.executor.finishLarge(this.reply, this.lastReplyAt, last);
+      // The ledger would have taken the reply for an empty one before.
+      this.executor.batch.replies?.add(session, this.lastReplyAt, this.reply.pos);
+    }
     if (this.hasFailed) replies.countFailure(last, this.lastReplyAt);
     for (let i = 0; i < this.timedCount; i++) {
       const { index, ms, isExact, replyBytes } = this.timed[i];
