@@ -10,7 +10,7 @@ const INSTALL = 'node test/support/own-packages.ts bench';
 /** These write a page of bench/results, or the tables of a guide. */
 const WRITING: NamedRuns = {
   speed: ['CPU per command, throughput and BullMQ', `${INSTALL} && node bench/server/speed/speed.ts`],
-  cores: ['what all cores gain over one worker and over the peers', 'node bench/server/cores/cores.ts'],
+  cores: ['what all cores gain over one worker and over the peers', `${INSTALL} && node bench/server/cores/cores.ts`],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
   footprint: ['the start and the idle CPU, of the program and of createServer()', 'node bench/server/footprint.ts'],
   library: [
