@@ -346,7 +346,7 @@ export class Dispatcher {
     const owner = this.ownerOf[shard];
     this.counters[SINGLE_SHARD_COMMANDS] += commands;
     this.counters[OWNER_COMMANDS] += commands * +(owner === this.transport.worker);
-    session.traffic.record(owner, commands);
+    session.traffic.record(shard, commands);
   }
 
   /** Counts the script or transaction that has just run, if it used a single shard. */

@@ -21,7 +21,7 @@ const LIGHT_LOAD = 0.3;
 
 export interface ConnectionRouterDeps {
   settings: SettingsStore;
-  owners: Pick<ShardOwners, 'inService'>;
+  owners: Pick<ShardOwners, 'inService' | 'ofShard'>;
   /** The acceptor's own counters. */
   counters: Float64Array;
   uptimeMs: () => number;
@@ -96,6 +96,7 @@ export class ConnectionRouter {
     const moves = planMoves(
       reports.map((report, worker) => (isStuck(worker) ? null : report)),
       this.serving,
+      owners.ofShard,
     );
     for (const [worker, orders] of Map.groupBy(moves, ({ from }) => from))
       send(worker, { kind: 'move-clients', orders });
@@ -127,6 +128,8 @@ export class ConnectionRouter {
     // Reports are older than this reading. When a load ends they still show busy workers, beside the cores that it has
     // left idle.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
-    return { busy: busy * current, cores: sum('cpu') * current + idle };
+    // What the other threads of this process use counts, too: most is V8's compiler, which has work when a load begins
+    // and when a worker joins.
+    return { busy: busy * current, cores: own + idle };
   }
 }

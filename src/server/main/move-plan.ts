@@ -3,7 +3,7 @@
  *
  *   gather   its worker does not serve any more
  *   relieve  its worker is busy, and another one has much less to do, or far fewer connections
- *   home     most of its commands use the shards of another worker, and its worker meets busy latches
+ *   home     most of its commands use a shard of another worker, and its worker meets busy latches
  *
  * Invariant 1: no move takes a worker past its fair share of the active connections. A full worker gives one connection
  *              in exchange.
@@ -35,16 +35,20 @@ interface PlannedWorker {
 
 /**
  * Returns the moves of one round. `reports` is indexed by worker, with null for a stuck worker, which takes no part.
- * Only workers 0 to `serving` - 1 get connections.
+ * Only workers 0 to `serving` - 1 get connections. `ownerOf` has the worker of each shard.
  */
-export function planMoves(reports: readonly (LoadReport | null)[], serving: number): Move[] {
+export function planMoves(
+  reports: readonly (LoadReport | null)[],
+  serving: number,
+  ownerOf: ArrayLike<number>,
+): Move[] {
   const workers = reports.flatMap((report, worker) =>
     report === null ? [] : { ...report, worker, movable: new Set(report.movable.toSorted((a, b) => b.load - a.load)) },
   );
   const targets = workers.filter(({ worker }) => worker < serving);
   if (targets.length === 0) return [];
   const active = workers.reduce((sum, planned) => sum + planned.active, 0);
-  const plan = new MovePlan(targets, Math.ceil(active / targets.length));
+  const plan = new MovePlan(targets, Math.ceil(active / targets.length), ownerOf);
   for (const planned of workers) if (planned.worker >= serving) plan.gather(planned);
   for (const target of targets) if (isOverloaded(target.busy, plan.minBy('busy').busy)) plan.relieve(target);
   for (const target of targets) if (target.busy > BUSY) plan.thinOut(target);
@@ -60,8 +64,10 @@ class MovePlan {
   readonly moves: Move[] = [];
   private readonly targets: readonly PlannedWorker[];
   private readonly fairShare: number;
+  private readonly ownerOf: ArrayLike<number>;
 
-  constructor(targets: readonly PlannedWorker[], fairShare: number) {
+  constructor(targets: readonly PlannedWorker[], fairShare: number, ownerOf: ArrayLike<number>) {
+    this.ownerOf = ownerOf;
     this.targets = targets;
     this.fairShare = fairShare;
   }
@@ -108,12 +114,13 @@ class MovePlan {
   }
 
   /**
-   * Returns the worker where a connection belongs, or null. If the owner of its shards does not serve, all connections
-   * that use those shards still meet at one worker.
+   * Returns the worker where a connection belongs, or null. If the owner of its shard does not serve, all connections
+   * that use that shard still meet at one worker.
    */
   private homeOf({ home }: ConnectionLoad): PlannedWorker | null {
     if (home < 0) return null;
-    return this.targets.find(({ worker }) => worker === home) ?? this.targets[home % this.targets.length];
+    const owner = this.ownerOf[home];
+    return this.targets.find(({ worker }) => worker === owner) ?? this.targets[owner % this.targets.length];
   }
 
   /**

@@ -10,7 +10,7 @@ export interface ConnectionLoad {
   readonly id: number;
   /** Its part of `LoadReport.busy`. */
   readonly load: number;
-  /** The worker that owns the shards of most of its commands, or -1 if there is none. */
+  /** The shard of most of its commands, or -1 if there is none. */
   readonly home: number;
 }
 
@@ -54,6 +54,8 @@ export interface PackedSession {
   readonly userNumber: number;
   /** The number of Session.certifiedUser, or null. */
   readonly certifiedNumber: number | null;
+  /** See ClientTraffic. */
+  readonly home: number;
   /** The plain fields of the Session. */
   readonly fields: Readonly<Record<string, unknown>>;
   /** The fields of each ClientState. */

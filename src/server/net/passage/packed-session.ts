@@ -12,6 +12,7 @@ export function packSession(session: Session): PackedSession {
     id: session.id,
     userNumber: session.user.number,
     certifiedNumber: session.certifiedUser?.number ?? null,
+    home: session.traffic.home,
     fields: plainFields(session),
     states: Object.fromEntries(states),
   };
@@ -29,6 +30,7 @@ export function unpackSession(server: ServerContext, packed: PackedSession): Ses
   const { id, userNumber, certifiedNumber, fields } = packed;
   server.users.sync();
   const session = Object.assign(new Session(server, id), fields);
+  session.traffic.home = packed.home;
   if (certifiedNumber !== null) session.certifiedUser = server.users.withNumber(certifiedNumber);
   const user = server.users.withNumber(userNumber);
   if (user !== null) session.user = user;

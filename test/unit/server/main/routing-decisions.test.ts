@@ -23,7 +23,11 @@ function round(clients: Client[], serving: number, isContended = true): number {
     const busy = movable.reduce((sum, { load }) => sum + load, 0);
     return { busy, cpu: busy, isContended, active, local: 0, movable };
   });
-  const moves = planMoves(reports, serving);
+  const moves = planMoves(
+    reports,
+    serving,
+    Array.from({ length: 64 }, (_, shard) => shard),
+  );
   for (const { id, from, to } of moves) {
     expect(clients[id].worker).toBe(from);
     clients[id].worker = to;
@@ -108,7 +112,7 @@ describe('serving workers', () => {
   });
 });
 
-test("a connection gets a home worker after it has mostly used that worker's shards for a while", () => {
+test('a connection gets a home shard after it has mostly used that shard for a while', () => {
   const traffic = new ClientTraffic();
   const estimates = [80, 80, 80, 80, 60, 80].map((share) => {
     traffic.record(0, 100 - share);
@@ -116,4 +120,21 @@ test("a connection gets a home worker after it has mostly used that worker's sha
     return traffic.estimateHome();
   });
   expect(estimates).toEqual([NO_HOME, NO_HOME, NO_HOME, 2, NO_HOME, NO_HOME]);
+});
+
+test('a connection that has moved keeps its home until it uses other shards', () => {
+  const traffic = new ClientTraffic();
+  traffic.home = 2;
+  const estimates = [2, 0].map((shard) => {
+    traffic.record(shard, 100);
+    return traffic.estimateHome();
+  });
+  expect(estimates).toEqual([2, NO_HOME]);
+});
+
+test('a worker that joins gets the connections that use its shards', () => {
+  const movable = [0, 1, 2, 3].map((id) => ({ id, load: 0.25, home: id }));
+  const idle = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
+  const moves = planMoves([{ ...idle, busy: 1, active: 4, movable }, idle], 2, [0, 1, 0, 1]);
+  expect(moves.map(({ id }) => id)).toEqual([1, 3]);
 });

@@ -34,7 +34,7 @@ test('a need above a lowered limit does not come back', () => {
  * Returns the numbers of workers that the router asks for, one after the other, while each serving worker is saturated.
  */
 function growthWith(connections: number, inService: number, limit: number): number[] {
-  const owners = { inService };
+  const owners = { inService, ofShard: new Int32Array(1) };
   let nowMs = 0;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
@@ -82,7 +82,7 @@ function mostServing(cores: number, busyRounds: number): number {
   const isBusy = (): boolean => round % 10 < busyRounds;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
-    owners: { inService: 2 },
+    owners: { inService: 2, ofShard: new Int32Array(1) },
     counters: new Float64Array(100),
     uptimeMs: () => round * 100,
     coreUse: () => (isBusy() ? { idle: cores - 1.6, own: 1 } : { idle: cores, own: 0 }),
