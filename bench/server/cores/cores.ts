@@ -121,13 +121,17 @@ async function measure(generator: LoadGenerator, contenders: readonly Contender[
         servers.push(await startProcess(group, contender, load));
       const targets = servers.map(({ port }) => ({ port }));
       const settlingMs = contender.kind === 'judged' ? SETTLING_MS : PEER_SETTLING_MS;
+      const isPeer = contender.kind === 'peer';
       const run = async (ms: number): Promise<Run> => {
+        if (isPeer) servers[0].signal('SIGCONT');
         const result = await generator.measure(targets, requests, settlingMs + ms, settlingMs);
         if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
+        // The threads of `io-threads` can go on spinning after a load, and would take a core from the next server.
+        if (isPeer) servers[0].signal('SIGSTOP');
         return result;
       };
       if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
-      await run(contender.kind === 'peer' ? 0 : WARM_MS);
+      await run(isPeer ? 0 : WARM_MS);
       runners.push(run);
     }
     return await inTurns(runners, rounds, (run) => run(1000 * Number(values.seconds)));
