@@ -145,6 +145,7 @@ class World {
         sizeLogs: { recordReply() {} },
         hotKeys: { isActive: false },
         users: { isOpen: true, default: {} },
+        settings: { needsRefresh: false },
       } as unknown as ServerContext,
       1,
     );
