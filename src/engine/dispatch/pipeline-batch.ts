@@ -88,7 +88,7 @@ export class PipelineBatch {
   private readonly facts: GateFacts;
   private readonly owners: PipelineBatchDeps['owners'];
   private readonly host: PipelineHost;
-  /** By shard, a number of commands. It is 0 between calls. */
+  /** The number of commands that use each shard. All are 0 between calls. */
   private readonly uses: Int32Array;
 
   constructor(deps: PipelineBatchDeps) {

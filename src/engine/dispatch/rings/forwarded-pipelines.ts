@@ -54,7 +54,7 @@ class Trip {
   runEnd = 0;
   readonly replies = new ReplyWriter(KEPT_REPLY_BYTES);
   private readonly repliesView = new DataView(this.replies.buf.buffer);
-  /** By shard, the journal position that its replies show. */
+  /** The journal position that its replies show, for each shard. */
   readonly shown: Float64Array;
   wrote = false;
 
