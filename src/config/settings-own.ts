@@ -74,7 +74,7 @@ export const OWN_SETTINGS = [
     'cross-shard',
     ['auto', 'ring'],
     'auto',
-    "Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = always on the owner.",
+    "Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = on the owner if possible.",
     { implemented: true },
   ),
   choice(

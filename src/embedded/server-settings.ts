@@ -10,7 +10,7 @@ export interface ServerSettings {
   'redis-version'?: string;
   /** Estimate the time and traffic of each hash slot for CLUSTER SLOT-STATS, which then also works without cluster-ports. Default: no. */
   'cluster-slot-stats-enabled'?: boolean | 'yes' | 'no';
-  /** Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = always on the owner. Default: auto. */
+  /** Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = on the owner if possible. Default: auto. */
   'cross-shard'?: 'auto' | 'ring';
   /** Which worker serves a connection. slot = only as many workers serve as the load needs, and open connections move to idle workers and to the owner of their keys. even = a new connection goes to the worker with the fewest, and stays there. Default: slot. */
   'connection-routing'?: 'slot' | 'even';

@@ -200,7 +200,8 @@ page.add(
   `${clients} clients send requests that were made beforehand, and only count the replies and look for errors.`,
   `Each cell has thousand commands per second, the p99 in ms, and the cores that the server has used: medians of ${rounds} rounds.`,
   'The ratios are to one worker, to the best peer and to the processes: medians of the ratios within the rounds.',
-  'A replica takes its CPU time from the same cores.',
+  'On a noisy machine they differ from the ratios of the cells, which the chart shows. Compare only within a row.',
+  'One worker has one shard, too. A replica takes its CPU time from the same cores.',
   '',
   tableHead(['', ...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`), 'goal']),
 );

@@ -1,4 +1,5 @@
 /** Names what limits the throughput of a workload: the clients, a hot shard, the disk or the cores. */
+import { CORE_TO_JOIN } from '../../server/main/serving-workers.ts';
 import type { TrialSettings } from './trial-settings.ts';
 import { percent, SATURATED } from './tune-report.ts';
 
@@ -41,8 +42,8 @@ const HOT_SHARE = 0.75;
 const HOT_BUSY = 0.5;
 /** With fewer writes, most commands share the latch of a hot shard, so only lost time shows that it is a limit. */
 const HOT_WRITES = 0.25;
-/** The server lets no further worker serve beside its clients with less than this of a core. */
-const FREE_CORE = 0.65;
+/** With less than this idle the machine is full, whoever fills it. */
+const FULL_MACHINE_CORES = 0.1;
 
 const PIPELINES = 'Send pipelines: they share the system calls, which cost more than the commands.';
 
@@ -90,7 +91,13 @@ function busyGenerator({ generatorBusy, pipeline }: Evidence): Limit | null {
 }
 
 function cores(seen: Evidence): Limit | null {
-  const hasNoFreeCore = seen.serverCores >= SATURATED && seen.idleCores < FREE_CORE;
+  const hasNoFreeCore = seen.serverCores >= SATURATED && seen.idleCores < CORE_TO_JOIN;
+  if (seen.serverCores < SATURATED && seen.idleCores < FULL_MACHINE_CORES)
+    return {
+      name: 'the cores',
+      reason: 'No core was free, and the server got less than one.',
+      advice: 'Stop the other programs on this machine, or give it more cores.',
+    };
   // One worker serves a connection, however many cores there are.
   if (seen.clients === 1 || !(workersAreBusy(seen) || hasNoFreeCore)) return null;
   return {

@@ -37,6 +37,7 @@ test.each<[string, Partial<Evidence>, Limit['name'], string]>([
   ['a hot key whose commands take little of the time', { ...HOT, hottestBusy: 0.1 }, 'the cores', 'more cores'],
   ['a single shard without collisions', { ...HOT, shards: 1 }, 'the cores', 'more cores'],
   ['syncs beside busy workers', { ...LARGE, fsync: 'always', syncing: 0.95 }, 'the cores', 'more cores'],
+  ['a machine that others fill', { serverCores: 0.3, idleCores: 0 }, 'the cores', 'other programs'],
   ['a hot key that is written', HOT, 'a hot shard', 'Spread the writes'],
   ['the same at one worker', { ...HOT, workers: 1, spinning: 0, parked: 0 }, 'a hot shard', 'Spread the writes'],
   ['few writes that stop many reads', { ...HOT, writes: 0.01, spinning: 0.2 }, 'a hot shard', 'Spread the writes'],
