@@ -560,6 +560,9 @@ export class Dispatcher {
   }
 
   private readonly onMessage = (kind: number, buf: Buffer, start: number, end: number): void => {
+    // The sender may have changed both since this thread woke, and the commands of its message must see that.
+    this.server.settings.refresh();
+    this.server.users.sync();
     if (kind === MESSAGE.reply) this.forwarded.onReply(buf, start, end);
     else if (kind === MESSAGE.runs) this.pipelines.onRuns(buf, start, end, this.transport.sender);
     else if (kind === MESSAGE.results) this.pipelines.onResults(buf, start, end);

@@ -64,9 +64,6 @@ export class ForwardedRuns {
   run(buf: Buffer, start: number, end: number): Buffer {
     const { server, executor, timing, reply, counters } = this.deps;
     const entries = end - 4 - buf.readInt32LE(end - 4) * RUN_BYTES;
-    // The sender may have changed both a moment ago, and a command here may serve a blocked client.
-    server.settings.refresh();
-    server.users.sync();
     const { resp, max } = reply;
     const resultsAt = reply.mark();
     this.pipeline.read(this.reader, buf, start, entries, buf.readInt32LE(entries + RUN.db));
