@@ -96,11 +96,12 @@ export async function trackRewrite(
     if (!isKnown && !isSystemError(error)) throw error;
     errorText = error.message;
   }
-  saves[SAVE.rewriteBegunMs] = 0;
   saves[SAVE.rewriteLastSeconds] = Math.round((host.clock.monotonicMs() - begunMs) / 1000);
   if (errorText !== STOPPED) saves[SAVE.rewriteFailed] = errorText === null ? 0 : 1;
   if (errorText === null) saves[SAVE.rewrites]++;
   else log.line('warning', `Background AOF rewrite failed: ${errorText}`);
+  // This comes last, so that INFO never shows the end of this rewrite with the outcome of the one before.
+  saves[SAVE.rewriteBegunMs] = 0;
   return errorText;
 }
 

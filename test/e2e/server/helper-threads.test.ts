@@ -78,7 +78,7 @@ describeSkein('helper threads', () => {
     await expectKept(async () => {
       await delay(0);
       expect(await outcome()).toBe('ok');
-      expect(server.log()).toContain(`rewrite finished successfully: ${SMALL_KEYS + 1} keys`);
+      await waitUntil('the log', () => server.log().includes(`rewrite finished successfully: ${SMALL_KEYS + 1} keys`));
       await waitUntil('the end of the helper', () => threads() < withHelper);
       await server.kill();
     });
@@ -105,7 +105,7 @@ describeSkein('helper threads', () => {
     await delay(delayMicros);
     await client.must('BGREWRITEAOF');
     expect(await outcome()).toBe('err');
-    expect(server.log()).toMatch(/rewrite failed: .*shard-\d\/temp-/);
+    await waitUntil('the cause in the log', () => /rewrite failed: .*shard-\d\/temp-/.test(server.log()));
     rmSync(obstacle, { recursive: true });
     expect([files('*.base.*'), files('temp-*')]).toEqual([bases, []]);
     await delay(0);
