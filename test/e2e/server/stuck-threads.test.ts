@@ -73,16 +73,25 @@ describeSkein('a long command', () => {
     expect(server.log()).not.toContain('SKEIN BUG');
   });
 
-  test('a latch that was not released crashes the process', async () => {
-    const forgets: Plant = {
-      file: 'src/engine/dispatch/executor.ts',
-      text: '    this.latching.release();\n    if (this.large.active)',
-      replacement: "    if (command.fullName !== 'strlen') this.latching.release(); if (this.large.active)",
-    };
+  const byWriter: Plant = {
+    file: 'src/engine/dispatch/executor.ts',
+    text: '    this.latching.release();\n    if (this.large.active)',
+    replacement: "    if (command.fullName !== 'getdel') this.latching.release(); if (this.large.active)",
+  };
+  const byReader: Plant = {
+    file: 'src/engine/dispatch/shared-reads.ts',
+    text: '    executor.latching.release();',
+    replacement: "    if (command.fullName !== 'strlen') executor.latching.release();",
+  };
+
+  test.each([
+    ['GETDEL', byWriter],
+    ['STRLEN', byReader],
+  ])('a latch that %s has not released crashes the process', async (name, forgets) => {
     const server = await started([forgets]);
     const client = await server.connect();
     await client.must('SET', 'k', 'v');
-    client.send(frame(['STRLEN', 'k']));
+    client.send(frame([name, 'k']));
     expect(await server.exit()).toEqual(LOUD);
     expect(server.log()).toMatch(/the latch of shard \d was not released/);
   });
