@@ -6,6 +6,8 @@
  *
  * Invariant: bytes are overwritten only after all readers have read them or are gone.
  */
+import { beginChange, isUnchanged } from './memory-order.ts';
+
 const WRITTEN = 0;
 const ENDED = 1;
 /** Counts reads and departures; the writer sleeps on it. */
@@ -13,6 +15,7 @@ const PROGRESS = 2;
 const FIRST_READER = 3;
 const READER_WORDS = 2;
 const READ = 0;
+/** The version of the reader's bytes. Its change begins when the reader is removed, and never ends. */
 const GONE = 1;
 
 /** Results of `read` besides a number of bytes. */
@@ -90,7 +93,7 @@ export class BroadcastPipe {
     const start = words[wordOf(reader) + READ] & (ring.length - 1);
     const bytes = ring.copy(to, 0, start, Math.min(start + (this.unread(reader) >>> 0), ring.length));
     // This check follows the copy: the bytes of a reader that was removed meanwhile may be overwritten.
-    if (this.isGone(reader)) return PIPE.gone;
+    if (!isUnchanged(words, wordOf(reader) + GONE, 0)) return PIPE.gone;
     if (bytes === 0) return hasEnded ? PIPE.ended : 0;
     Atomics.add(words, wordOf(reader) + READ, bytes);
     this.wakeWriter();
@@ -99,7 +102,7 @@ export class BroadcastPipe {
 
   /** Removes a reader, so that the writer no longer waits for it. Any thread may call it. */
   remove(reader: number): void {
-    Atomics.store(this.words, wordOf(reader) + GONE, 1);
+    beginChange(this.words, wordOf(reader) + GONE);
     this.wakeWriter();
   }
 

@@ -22,6 +22,7 @@
  */
 
 import timers from 'node:timers';
+import { fenceAfterWrite } from './memory-order.ts';
 
 // The program around an embedded server may replace these functions later, for its tests. And jsdom hides the global
 // ones.
@@ -104,12 +105,15 @@ export class Doorbell {
     if (Atomics.compareExchange(words, index, AWAKE, ASLEEP) === AWAKE) {
       woken = Atomics.wait(words, index, ASLEEP, timeoutMs) !== 'timed-out';
     }
-    return Atomics.exchange(words, index, AWAKE) === RUNG || woken;
+    const wasRung = Atomics.exchange(words, index, AWAKE) === RUNG;
+    fenceAfterWrite();
+    return wasRung || woken;
   }
 
   private runPoll(): void {
     // A late notify can wake the owner while the word is ASLEEP. Overwriting is correct because the poll follows.
     if (this.words[this.index] !== AWAKE) Atomics.store(this.words, this.index, AWAKE);
+    fenceAfterWrite();
     const more = this.poll();
     if (!this.listening) return;
     if (more) this.pollSoon();

@@ -12,6 +12,7 @@
  */
 
 import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
+import { beginChange, endChange, isUnchanged } from '../../native-free-shm/sync/memory-order.ts';
 import { parseAlone } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
@@ -92,9 +93,9 @@ export class SettingsStore {
     this.#textBytes = bufferOf(memory.texts);
   }
 
-  /** A counter that changes with every change of a setting. */
+  /** A counter that changes with every change of a setting. What is read afterwards is at least as new. */
   get epoch(): number {
-    return this.#control[EPOCH];
+    return Atomics.load(this.#control, EPOCH);
   }
 
   /**
@@ -111,9 +112,8 @@ export class SettingsStore {
    * comparison.
    */
   refresh(): void {
-    const epoch = this.#control[EPOCH];
-    if (epoch === this.#listenersEpoch) return;
-    this.#listenersEpoch = epoch;
+    if (!this.needsRefresh) return;
+    this.#listenersEpoch = this.epoch;
     for (const read of this.#listeners) read();
   }
 
@@ -190,7 +190,7 @@ export class SettingsStore {
     if (this.#count !== SETTINGS.length) throw new Error('this thread does not know all settings');
     const encoded = this.#encodeTexts(changes);
     if (encoded !== null && encoded.length > TEXT_BYTES) return false;
-    Atomics.add(this.#control, EPOCH, 1);
+    beginChange(this.#control, EPOCH);
     if (encoded !== null) encoded.copy(this.#textBytes);
     for (const setting of SETTINGS) {
       const value = changes.get(setting.name);
@@ -198,7 +198,7 @@ export class SettingsStore {
       if (typeof value === 'number') this.values[INDEX[setting.name]] = value;
       else setting.codec.writeNumbers(value, this.values, INDEX[setting.name]);
     }
-    Atomics.add(this.#control, EPOCH, 1);
+    endChange(this.#control, EPOCH);
     return true;
   }
 
@@ -229,7 +229,7 @@ export class SettingsStore {
         texts.push(this.#textBytes.toString('latin1', at + 4, end));
         at = end;
       }
-    } while ((before & 1) !== 0 || Atomics.load(this.#control, EPOCH) !== before);
+    } while (!isUnchanged(this.#control, EPOCH, before));
     this.#texts = texts;
     this.#textsEpoch = before;
   }

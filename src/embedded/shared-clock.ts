@@ -10,7 +10,9 @@
  * Invariant: the version is odd while the words change. A reader never waits for the writer: until then it keeps the
  * words that it has.
  */
+
 import { performance } from 'node:perf_hooks';
+import { beginChange, endChange, isUnchanged } from '../../native-free-shm/sync/memory-order.ts';
 import type { Clock } from '../env/clock.ts';
 import { realNow } from '../env/real-time.ts';
 
@@ -63,9 +65,8 @@ export class SharedClock implements Clock {
     // too.
     if (this.version[0] === this.wordsVersion) return this.words;
     const version = Atomics.load(this.version, 0);
-    if (version === this.wordsVersion || version % 2 !== 0) return this.words;
     const words = this.shared.slice();
-    if (Atomics.load(this.version, 0) !== version) return this.words;
+    if (!isUnchanged(this.version, 0, version)) return this.words;
     this.wordsVersion = version;
     return (this.words = words);
   }
@@ -75,12 +76,12 @@ export class SharedClock implements Clock {
     const { shared } = this;
     const stepMs = passes ? Math.max(wallMs - wallOf(shared), 0) : 0;
     const monotonicMs = monotonicOf(shared) + stepMs;
-    Atomics.add(this.version, 0, 1);
+    beginChange(this.version, 0);
     shared[IS_FROZEN] = isFrozen ? 1 : 0;
     shared[WALL] = isFrozen ? wallMs : wallMs - realNow();
     shared[MONOTONIC] = isFrozen ? monotonicMs : monotonicMs - realMonotonic();
     shared[SKIPPED] += stepMs;
-    Atomics.add(this.version, 0, 1);
+    endChange(this.version, 0);
   }
 }
 

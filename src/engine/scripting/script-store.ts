@@ -4,7 +4,7 @@
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
  *                     | bytes of definitions | – … |
- *                     per thread, a cache line:  | kind | wrote, or killed | – | number of scripts begun | bytes of the description | – |
+ *                     per thread, a cache line:  | kind | wrote, or killed | version of the description | number of scripts begun | bytes of the description | – |
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
@@ -17,6 +17,7 @@
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { beginChange, endChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import { type Definition, definitionOf, definitionText } from '../../storage/keyspace/definitions.ts';
 import { createScriptSources, ScriptSources } from './script-sources.ts';
@@ -37,6 +38,7 @@ const CONTROL_WORDS = RUNNING + MAX_THREADS * RUNNING_WORDS;
 const KIND = 0;
 /** 0, WROTE or KILLED. The first write and SCRIPT KILL race for this word, so no script is killed after a write. */
 const FATE = 1;
+const TEXT_VERSION = 2;
 const WROTE = 1;
 const KILLED = 2;
 const NUMBER = 3;
@@ -325,8 +327,10 @@ export class ScriptStore {
       if (left <= 0) break;
       told.push(word);
     }
-    const length = this.texts.write(JSON.stringify(told), offset, TEXT_BYTES, 'latin1');
-    Atomics.store(this.words, this.threadIndex(thread) + TEXT_LENGTH, length);
+    const at = this.threadIndex(thread);
+    beginChange(this.words, at + TEXT_VERSION);
+    this.words[at + TEXT_LENGTH] = this.texts.write(JSON.stringify(told), offset, TEXT_BYTES, 'latin1');
+    endChange(this.words, at + TEXT_VERSION);
     Atomics.add(this.words, SLOW, 1);
   }
 
@@ -341,13 +345,13 @@ export class ScriptStore {
    */
   description(thread: number): string[] | null {
     const at = this.threadIndex(thread);
-    const number = this.runNumber(thread);
-    const length = Atomics.load(this.words, at + TEXT_LENGTH);
+    const version = Atomics.load(this.words, at + TEXT_VERSION);
+    const length = this.words[at + TEXT_LENGTH];
     const offset = (thread % MAX_THREADS) * TEXT_BYTES;
     const text = this.texts.toString('latin1', offset, offset + length);
     // The script may have ended while its text was read, and another one may have started.
-    if (length === 0 || this.runs(thread) === RUNS.nothing || this.runNumber(thread) !== number) return null;
-    return JSON.parse(text) as string[];
+    if (length === 0 || !isUnchanged(this.words, at + TEXT_VERSION, version)) return null;
+    return this.runsOn(thread) ? (JSON.parse(text) as string[]) : null;
   }
 
   /** Records that a script is about to write. Returns false if it was killed and must not write. */

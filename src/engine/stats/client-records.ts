@@ -29,7 +29,9 @@
  * Invariant 5: a record never uses a ticket twice, not even for different connections.
  * Invariant 6: the other numbers are single stores and may be from different moments.
  */
+
 import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { beginChange, endChange, fenceAfterWrite, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 import type { ClientBuffers, ClientInfo, ClientOpening, ClientTexts } from './client-info.ts';
@@ -108,7 +110,7 @@ const MIN_BUFFER_BYTES = 16 * 1024;
  */
 const MAX_COUNTED_BYTES = 512 * 1024;
 
-/** A write takes a microsecond. After some milliseconds the writer must have died. */
+/** A write takes a microsecond. After so many attempts the writer must have died. */
 const READ_ATTEMPTS = 100_000;
 
 /** CLIENT LIST shows them as letters. */
@@ -199,7 +201,7 @@ export class ClientRecords {
     const w = record * RECORD_WORDS;
     const d = record * RECORD_DOUBLES;
     const i32 = this.i32;
-    Atomics.add(i32, w + SEQUENCE, 1);
+    beginChange(i32, w + SEQUENCE);
     i32[w + STATE] = STATE_OPEN;
     i32[w + WORKER] = this.worker;
     i32[w + KILL] = 0;
@@ -227,7 +229,7 @@ export class ClientRecords {
     this.writeText(record, 'libVersion', '');
     this.writeText(record, 'user', 'default');
     i32[w + USER] = 0;
-    Atomics.add(i32, w + SEQUENCE, 1);
+    endChange(i32, w + SEQUENCE);
     Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
     this.updateTotal(record);
     return record;
@@ -249,9 +251,9 @@ export class ClientRecords {
     this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + HEAD_D_TOTAL] -= this.f64[record * RECORD_DOUBLES + D_TOTAL];
     this.f64[record * RECORD_DOUBLES + D_TOTAL] = 0;
     this.setCounted(record, 0);
-    Atomics.add(this.i32, w + SEQUENCE, 1);
+    beginChange(this.i32, w + SEQUENCE);
     this.i32[w + STATE] = STATE_FREE;
-    Atomics.add(this.i32, w + SEQUENCE, 1);
+    endChange(this.i32, w + SEQUENCE);
     Atomics.sub(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
     const { pool } = this;
     underWordLock(pool, POOL.lock, () => {
@@ -270,6 +272,7 @@ export class ClientRecords {
     Atomics.add(this.i32, w + WORKER, this.worker - from);
     Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
     Atomics.sub(this.head, from * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
+    fenceAfterWrite();
   }
 
   /**
@@ -402,20 +405,20 @@ export class ClientRecords {
 
   describe(record: number, texts: ClientTexts): void {
     const w = record * RECORD_WORDS;
-    Atomics.add(this.i32, w + SEQUENCE, 1);
+    beginChange(this.i32, w + SEQUENCE);
     if (texts.name !== undefined) this.writeText(record, 'name', texts.name);
     if (texts.libName !== undefined) this.writeText(record, 'libName', texts.libName);
     if (texts.libVersion !== undefined) this.writeText(record, 'libVersion', texts.libVersion);
-    Atomics.add(this.i32, w + SEQUENCE, 1);
+    endChange(this.i32, w + SEQUENCE);
   }
 
   /** Records the connection's user. `number` is User.number (src/engine/acl/user.ts). */
   setUser(record: number, name: string, number: number): void {
     const w = record * RECORD_WORDS;
-    Atomics.add(this.i32, w + SEQUENCE, 1);
+    beginChange(this.i32, w + SEQUENCE);
     this.writeText(record, 'user', name);
     this.i32[w + USER] = number;
-    Atomics.add(this.i32, w + SEQUENCE, 1);
+    endChange(this.i32, w + SEQUENCE);
   }
 
   userNumber(record: number): number {
@@ -571,12 +574,9 @@ export class ClientRecords {
     const w = record * RECORD_WORDS;
     for (let attempt = 0; attempt < READ_ATTEMPTS; attempt++) {
       const before = Atomics.load(this.i32, w + SEQUENCE);
-      if ((before & 1) !== 0) {
-        spinPause();
-        continue;
-      }
       const info = this.i32[w + STATE] === STATE_OPEN ? this.readFields(record) : null;
-      if (Atomics.load(this.i32, w + SEQUENCE) === before) return info;
+      if (isUnchanged(this.i32, w + SEQUENCE, before)) return info;
+      spinPause();
     }
     // The worker died during a write, and the process is about to end.
     return null;

@@ -4,6 +4,7 @@
  *
  * PROCESS.idle is 1 while some thread is in idle mode, and must be woken when a command comes.
  */
+import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import type { ServerCounters } from '../../engine/stats/server-counters.ts';
 import type { Host } from '../../env/host.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -51,6 +52,7 @@ export class IdleMode {
     }
     if (uptimeMs - this.sinceMs < QUIET_MS) return false;
     Atomics.store(access.process, PROCESS.idle, 1);
+    fenceAfterWrite();
     // A command that came meanwhile may not have seen the flag (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
     // The start leaves a third of the heap as garbage, which V8 would keep until it needs the space.

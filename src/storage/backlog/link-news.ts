@@ -6,6 +6,8 @@
  *
  * Invariant: the version is odd during a change of the text. The offset belongs to the id in the text.
  */
+import { beginChange, endChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
+
 const VERSION = 0;
 const PROGRESS = 1;
 const LENGTH = 2;
@@ -73,10 +75,10 @@ export class LinkNews {
 
   private change(changes: Partial<LinkEvents>, offset = this.f64[OFFSET]): void {
     const json = JSON.stringify({ ...this.events, ...changes });
-    Atomics.add(this.i32, VERSION, 1);
+    beginChange(this.i32, VERSION);
     this.i32[LENGTH] = this.text.write(json);
     this.f64[OFFSET] = offset;
-    Atomics.add(this.i32, VERSION, 1);
+    endChange(this.i32, VERSION);
     this.wake();
   }
 
@@ -85,9 +87,9 @@ export class LinkNews {
   /** During a change these are the events from before it. */
   get events(): LinkEvents {
     const version = Atomics.load(this.i32, VERSION);
-    if (version === this.knownVersion || version % 2 !== 0) return this.known;
+    if (version === this.knownVersion) return this.known;
     const json = this.text.toString('utf8', 0, this.i32[LENGTH]);
-    if (Atomics.load(this.i32, VERSION) !== version) return this.known;
+    if (!isUnchanged(this.i32, VERSION, version)) return this.known;
     this.knownVersion = version;
     return (this.known = json === '' ? NO_EVENTS : JSON.parse(json));
   }
@@ -95,7 +97,7 @@ export class LinkNews {
   /** Returns true if the stream with this id has been applied up to `offset`. During a change it returns false. */
   hasApplied(id: string, offset: number): boolean {
     const isReached = this.events.id === id && this.f64[OFFSET] >= offset;
-    return isReached && Atomics.load(this.i32, VERSION) === this.knownVersion;
+    return isReached && isUnchanged(this.i32, VERSION, this.knownVersion);
   }
 
   get offset(): number {

@@ -17,6 +17,7 @@
  *              *before* it reads the heads; publish reads the word *after* it has stored the head. So one of the two
  *              sees the other.
  */
+import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import { errnoText, type Files } from '../../env/files.ts';
 import { ChangeTable } from './change-table.ts';
 import { JournalDrain } from './journal-drain.ts';
@@ -132,6 +133,7 @@ export class Journal extends RecordLog {
     f64[words.head] = head;
     i32[words.db] = this.db;
     Atomics.store(i32, words.headLow, head | 0);
+    fenceAfterWrite();
     if (f64[words.unsyncedSince] === 0) f64[words.unsyncedSince] = this.nowMs;
   }
 

@@ -2,11 +2,12 @@
  * The texts of the active rules (durability-rule, memory-rule, history-rule) in the process words, where all threads
  * see them change at once.
  */
+import { beginChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { PROCESS, RULES_TEXT_BYTES } from './shared-memory.ts';
 
-/** Bits of a version: there are rules; they are being changed. The bits above count the changes. */
-export const ANY_RULES = 1;
-const CHANGING = 2;
+/** Bits of a version: the rules are being changed; there are rules. The bits above count the changes. */
+const CHANGING = 1;
+export const ANY_RULES = 2;
 const ONE_CHANGE = 4;
 
 /** Process words with the version of a text, and with its length. The text follows. */
@@ -29,17 +30,16 @@ export function rulesText(process: Int32Array, location: RulesLocation): string 
 
 /** Returns the rules of this version without a latch, or null if they have changed or are changing. */
 export function rulesTextOf(process: Int32Array, location: RulesLocation, version: number): string | null {
-  if ((version & CHANGING) !== 0) return null;
   const text = rulesText(process, location);
-  return Atomics.load(process, location.version) === version ? text : null;
+  return isUnchanged(process, location.version, version) ? text : null;
 }
 
 /** Activates rules of at most RULES_TEXT_BYTES characters (latin1). Call under all latches. */
 export function setRulesText(process: Int32Array, location: RulesLocation, text: string): void {
   if (text.length > RULES_TEXT_BYTES) throw new Error(`rules of ${text.length} bytes`);
-  const version = Atomics.or(process, location.version, CHANGING);
+  beginChange(process, location.version);
   textBytes(process, location).write(text, 'latin1');
   process[location.text] = text.length;
-  const changes = (version & ~ANY_RULES) + ONE_CHANGE;
+  const changes = (process[location.version] & ~(CHANGING | ANY_RULES)) + ONE_CHANGE;
   Atomics.store(process, location.version, text === '' ? changes : changes | ANY_RULES);
 }

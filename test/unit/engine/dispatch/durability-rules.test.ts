@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
-import { DURABILITY_RULES, rulesText, setRulesText } from '../../../../src/storage/shard/rules-text.ts';
+import { ANY_RULES, DURABILITY_RULES, rulesText, setRulesText } from '../../../../src/storage/shard/rules-text.ts';
 import { createSharedMemory, PROCESS, RULES_TEXT_BYTES } from '../../../../src/storage/shard/shared-memory.ts';
 
 const policyOf = (rules: DurabilityRules, db: number, key: string, usual: Policy = POLICY.everysec) => {
@@ -42,7 +42,7 @@ describe('durability rules', () => {
     for (const text of ['', 'a none', 'caf\u00e9* always', '', 'x'.repeat(RULES_TEXT_BYTES)]) {
       setRulesText(process, DURABILITY_RULES, text);
       expect(rulesText(process, DURABILITY_RULES)).toBe(text);
-      expect(process[PROCESS.durabilityRules] & 1).toBe(text === '' ? 0 : 1);
+      expect(process[PROCESS.durabilityRules] & ANY_RULES).toBe(text === '' ? 0 : ANY_RULES);
       seen.add(process[PROCESS.durabilityRules]);
     }
     expect(seen.size).toBe(5);

@@ -1,0 +1,16 @@
+/** The logic of a version. Whether a processor keeps the order cannot be tested on one that always does. */
+import { expect, test } from 'vitest';
+import { beginChange, endChange, isUnchanged } from '../../../../native-free-shm/sync/memory-order.ts';
+
+test.each([0, 2 ** 31 - 2, -2])('from version %i on, only reads that meet no change are valid', (before) => {
+  const words = new Int32Array(new SharedArrayBuffer(8));
+  words[1] = before;
+  expect([isUnchanged(words, 1, before), words[1]]).toEqual([true, before]);
+  beginChange(words, 1);
+  const during = words[1];
+  expect([isUnchanged(words, 1, before), isUnchanged(words, 1, during)]).toEqual([false, false]);
+  endChange(words, 1);
+  const after = words[1];
+  expect([before, during, after].map((version) => isUnchanged(words, 1, version))).toEqual([false, false, true]);
+  expect([...words]).toEqual([0, after]);
+});
