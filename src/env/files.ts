@@ -9,6 +9,7 @@ import { constants as osConstants } from 'node:os';
 import { basename, dirname, isAbsolute } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import { isError } from './thrown.ts';
+import { IS_WINDOWS, renameInPool, renameOnWindows } from './windows-files.ts';
 
 /** The ways to open a file: read it, read and write an existing one, or create one that must not exist. */
 export const OPEN = { read: 0, update: 1, create: 2 } as const;
@@ -79,7 +80,7 @@ export const systemFiles: Files = {
   },
   syncDirectory(path) {
     // Windows can only sync files; its file systems journal the entries of directories.
-    if (process.platform === 'win32') return;
+    if (IS_WINDOWS) return;
     const fd = fs.openSync(path, 'r');
     try {
       fs.fsyncSync(fd);
@@ -89,6 +90,7 @@ export const systemFiles: Files = {
   },
   rename(from, to) {
     inheritPermissions(from, to);
+    if (IS_WINDOWS) return renameOnWindows(from, to);
     fs.renameSync(from, to);
   },
   remove(path) {
@@ -170,12 +172,15 @@ export function removeQuietly(files: Files, path: string): void {
   }
 }
 
-const ERRNO_EIO = -5;
+/** The numbers in the `errno` of errors. On Windows they are libuv's own, and not those of `os.constants.errno`. */
+export const ERRNO = IS_WINDOWS
+  ? { EIO: -4070, ENOENT: -4058, ENOSPC: -4055 }
+  : { EIO: -osConstants.errno.EIO, ENOENT: -osConstants.errno.ENOENT, ENOSPC: -osConstants.errno.ENOSPC };
 
 /** Returns the system's (negative) error number of a thrown value, or EIO if it has none. */
 export function errnoOf(error: unknown): number {
   const errno = isError(error) ? (error as NodeJS.ErrnoException).errno : undefined;
-  return typeof errno === 'number' && errno < 0 ? errno : ERRNO_EIO;
+  return typeof errno === 'number' && errno < 0 ? errno : ERRNO.EIO;
 }
 
 /** Returns the system's text for an error number, e.g. "no space left on device". */
@@ -185,7 +190,7 @@ export function errnoText(errno: number): string {
 
 /** Returns true if the number of a system error, which is negative, says that the disk or a quota is full. */
 export function isNoSpace(errno: number): boolean {
-  return errno === -osConstants.errno.ENOSPC || errno === -osConstants.errno.EDQUOT;
+  return errno === ERRNO.ENOSPC || errno === -osConstants.errno.EDQUOT;
 }
 
 /** Node.js counts the bytes of a write in an int32 and takes 2 GiB or more for an error. */
@@ -277,13 +282,13 @@ export async function replaceFileInPool(path: string, content: Buffer, permissio
   await fs.promises.rm(temporary, { force: true });
   await fs.promises.writeFile(temporary, content, { flush: true, mode: permissions ?? dataPermissions(path) });
   inheritPermissions(temporary, path);
-  await fs.promises.rename(temporary, path);
+  await renameInPool(temporary, path);
   await syncDirectoryInPool(dirname(path));
 }
 
 /** Works like `systemFiles.syncDirectory` in the thread pool. */
 export async function syncDirectoryInPool(path: string): Promise<void> {
-  if (process.platform === 'win32') return;
+  if (IS_WINDOWS) return;
   const directory = await fs.promises.open(path, 'r');
   await directory.sync().finally(() => directory.close());
 }

@@ -11,6 +11,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
+import { completeReplacement } from '../../env/windows-files.ts';
 import { positionOfFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import {
   createDataSet,
@@ -132,6 +133,7 @@ export class DataDirectory {
   open(requested: number, insists: boolean): number {
     const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
+    completeReplacement(this.snapshotPath);
     const { feedsKeeper, skipsFiles } = this.mode;
     if (skipsFiles || (!feedsKeeper && !this.settings.flag('appendonly'))) return requested;
     this.dataSet = readDataSet(this.location);

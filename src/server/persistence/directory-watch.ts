@@ -2,12 +2,13 @@
  * Notices that the data was removed or replaced under the running server. The system reports no error then: writes and
  * syncs of open files succeed, although no start will find them.
  */
+
 import { fstatSync } from 'node:fs';
-import { constants } from 'node:os';
 import { join } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { fileIdentity } from '../../env/file-lock.ts';
+import { ERRNO } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
@@ -96,7 +97,7 @@ export class DirectoryWatch {
     if (loss === null) return;
     // What is there now may be a backup, or another server's. So no rewrite or renewal may replace it.
     access.process[PROCESS.claimedDirectory] = 0;
-    control.reportSyncFailure(0, -constants.errno.ENOENT);
+    control.reportSyncFailure(0, ERRNO.ENOENT);
     control.wakeJournalThread();
     log.line('warning', `The disk has failed: ${loss}. The data is only in memory: save it before a restart.`);
   }

@@ -91,7 +91,7 @@ function addLine(manifest: ShardManifest, line: string): string {
   const match = LINE.exec(line);
   if (match === null) return 'Invalid AOF manifest file format';
   const name = match[1].startsWith('"') ? unquoteName(match[1].slice(1, -1)) : match[1];
-  if (name.includes('/') || name === '' || name === '.' || name === '..') return `${name} is not the name of a file`;
+  if (/[/\\]/.test(name) || name === '' || name === '.' || name === '..') return `${name} is not the name of a file`;
   const file = { name, sequence: Number(match[2]) };
   switch (match[3]) {
     case 'b':

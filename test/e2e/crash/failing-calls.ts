@@ -1,7 +1,9 @@
 /** Makes a server's file system calls fail at random while a switch is on, like a full or faulty disk. */
+
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { ERRNO } from '../../../src/env/files.ts';
 import type { Plant } from '../../support/planted-server.ts';
 
 /** These calls modify the file system. Data syncs (SYNCS) are listed separately, because a failed sync is permanent. */
@@ -34,14 +36,14 @@ function mayFail(name, call) {
 export const systemFiles: Files = Object.fromEntries(
   Object.entries(soundFiles).map(([name, call]) => [name, mayFail(name, call)]),
 ) as any;
-const ERRNO_EIO = -5;`;
+export const OWNER_ONLY =`;
 
-const ERRNOS = { ENOSPC: -28, EIO: -5 };
+const ERRNOS = { ENOSPC: ERRNO.ENOSPC, EIO: ERRNO.EIO };
 
 /** Wraps the file system of the server (src/env/files.ts). */
 const PLANTS: readonly Plant[] = [
   { file: 'src/env/files.ts', text: 'export const systemFiles: Files = {', replacement: 'const soundFiles: Files = {' },
-  { file: 'src/env/files.ts', text: 'const ERRNO_EIO = -5;', replacement: WRAPPED },
+  { file: 'src/env/files.ts', text: 'export const OWNER_ONLY =', replacement: WRAPPED },
 ];
 
 export class FailingCalls {

@@ -1,14 +1,20 @@
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { getSystemErrorName } from 'node:util';
+import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import {
+  ERRNO,
   errnoOf,
   errnoText,
+  isNoSpace,
   OPEN,
   readFully,
   readWhole,
   replaceFile,
+  replaceFileInPool,
   systemFiles,
   writeAllParts,
 } from '../../../src/env/files.ts';
@@ -31,7 +37,7 @@ function errnoFrom(run: () => void): number {
 test('create, write at positions, read, truncate', () => {
   const path = `${directory}/a`;
   const fd = systemFiles.open(path, OPEN.create);
-  expect(errnoFrom(() => systemFiles.open(path, OPEN.create))).toBe(-17);
+  expect(getSystemErrorName(errnoFrom(() => systemFiles.open(path, OPEN.create)))).toBe('EEXIST');
   writeAllParts(systemFiles, fd, [Buffer.from('hello '), Buffer.from('world')], 0);
   expect(systemFiles.writeAt(fd, Buffer.from('xHELLO'), 1, 5, 0)).toBe(5);
   systemFiles.syncData(fd);
@@ -65,11 +71,40 @@ test('directories are created, renamed and removed', () => {
   expect(systemFiles.exists(`${directory}/z`)).toBe(false);
 });
 
+test('a directory replaces an empty directory, and no other', () => {
+  for (const name of ['new/inner', 'empty', 'full/kept']) systemFiles.makeDirectory(`${directory}/${name}`);
+  expect(() => systemFiles.rename(`${directory}/new`, `${directory}/full`)).toThrow();
+  systemFiles.rename(`${directory}/new`, `${directory}/empty`);
+  expect(['empty', 'full'].map((name) => systemFiles.list(`${directory}/${name}`))).toEqual([['inner'], ['kept']]);
+});
+
+test.each([
+  ['on this thread', (content: Buffer) => replaceFile(systemFiles, directory, 'm', content)],
+  ['in the pool', (content: Buffer) => replaceFileInPool(`${directory}/m`, content)],
+])('a file that a reader has open for a moment is replaced %s', async (_, replace) => {
+  await replace(Buffer.from('one'));
+  // The reader goes on for 20 ms after the replacement has begun.
+  const reader = new Worker(
+    `const fs = require('node:fs'), { parentPort, workerData: directory } = require('node:worker_threads');
+     const fd = fs.openSync(directory + '/m', 'r');
+     parentPort.postMessage('open');
+     while (!fs.existsSync(directory + '/temp-m') && fs.readFileSync(directory + '/m', 'utf8') === 'one');
+     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+     fs.closeSync(fd);`,
+    { eval: true, workerData: directory },
+  );
+  await once(reader, 'message');
+  await Promise.all([once(reader, 'exit'), replace(Buffer.from('two'))]);
+  expect(readFileSync(`${directory}/m`, 'utf8')).toBe('two');
+});
+
 test('errors are converted to errno values and system messages', () => {
-  expect(errnoFrom(() => systemFiles.open(`${directory}/none`, OPEN.read))).toBe(-2);
-  expect(errnoText(-2)).toBe('no such file or directory');
-  expect(errnoText(-28)).toMatch(/no space left/);
-  expect(errnoOf(new Error('anything'))).toBe(-5);
+  expect(errnoFrom(() => systemFiles.open(`${directory}/none`, OPEN.read))).toBe(ERRNO.ENOENT);
+  expect(errnoText(ERRNO.ENOENT)).toBe('no such file or directory');
+  expect(errnoText(ERRNO.ENOSPC)).toMatch(/no space left/);
+  expect(errnoOf(new Error('anything'))).toBe(ERRNO.EIO);
+  expect(Object.values(ERRNO).map(getSystemErrorName)).toEqual(Object.keys(ERRNO));
+  expect(Object.values(ERRNO).filter(isNoSpace)).toEqual([ERRNO.ENOSPC]);
 });
 
 test('more than 2 GiB are written in parts, because Node.js counts one write in an int32', () => {

@@ -1,10 +1,10 @@
 /** The Raft thread: gives the regions their files, links, data and time. */
 
-import { constants } from 'node:os';
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { RUNS, ScriptStore } from '../../../engine/scripting/script-store.ts';
 import { systemClock } from '../../../env/clock.ts';
+import { ERRNO } from '../../../env/files.ts';
 import { stackOf } from '../../../env/thrown.ts';
 import { TlsSettingsError } from '../../../server/net/tls/tls-material.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
@@ -208,7 +208,7 @@ export class RaftThread implements RegionHost {
     if (this.directoryLoss === null) void this.space.upkeep();
     else for (const { disks } of this.regions.all) disks.fail(this.directoryLoss);
     if (this.regions.all.some(({ disks }) => disks.hasFailedAlone))
-      this.dataLink.refuseWrites(-constants.errno[this.directoryLoss === null ? 'EIO' : 'ENOENT']);
+      this.dataLink.refuseWrites(this.directoryLoss === null ? ERRNO.EIO : ERRNO.ENOENT);
     this.requests.announceAddress();
     this.versions.upkeep();
     this.followTimeout();

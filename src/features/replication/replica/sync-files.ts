@@ -2,10 +2,12 @@
  * The files of a replica after a full synchronization: its journal, and the snapshot that it has received. This runs on
  * the acceptor.
  */
-import { open, rename } from 'node:fs/promises';
+
+import { open } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { errnoOf, inheritPermissions, removeQuietly, systemFiles } from '../../../env/files.ts';
 import { isSystemError } from '../../../env/thrown.ts';
+import { renameInPool, replaceOpenFile } from '../../../env/windows-files.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { writeBases } from '../../../server/persistence/data-set-writer.ts';
@@ -86,7 +88,7 @@ export async function keepSyncFile({ host, settings, log }: Acceptor, source: Sy
     await file.datasync().finally(() => file.close());
     const path = `${settings.path('dir')}/${settings.path('dbfilename')}`;
     inheritPermissions(source, path);
-    await rename(source, path);
+    await renameInPool(source, path).catch((error) => replaceOpenFile(error, source, path));
   } catch (error) {
     log.line('warning', `The snapshot of the master cannot be kept: ${(error as Error).message}`);
   }

@@ -3,7 +3,9 @@
  *
  * Invariant 1: the file gets its final name only when it is complete and on stable storage.
  */
+
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts } from '../../../env/files.ts';
+import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { RdbSink } from './rdb-output.ts';
 
 /** An RdbSink that writes to a file. End it with `finish` or `abandon`. */
@@ -33,7 +35,11 @@ export class RdbFileWriter implements RdbSink {
     this.files.syncData(this.fd);
     this.isOpen = false;
     this.files.close(this.fd);
-    this.files.rename(this.path, finalPath);
+    try {
+      this.files.rename(this.path, finalPath);
+    } catch (error) {
+      replaceOpenFile(error, this.path, finalPath);
+    }
     this.files.syncDirectory(directory);
   }
 

@@ -4,6 +4,7 @@ import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemClock } from '../../../../src/env/clock.ts';
+import { ERRNO } from '../../../../src/env/files.ts';
 import { applyCommitLog, commitLogPath, createCommitLog } from '../../../../src/storage/files/commit-log-file.ts';
 import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
 import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
@@ -111,11 +112,12 @@ test('a failed write to the log is reported, and the files are synced instead', 
   const { files } = world;
   const { writeAt } = files;
   files.writeAt = (fd, buf, ...rest) => {
-    if (Buffer.from(buf.subarray(0, 4)).toString() === 'SKC1') throw Object.assign(new Error('full'), { errno: -28 });
+    if (Buffer.from(buf.subarray(0, 4)).toString() === 'SKC1')
+      throw Object.assign(new Error('full'), { errno: ERRNO.ENOSPC });
     return writeAt.call(files, fd, buf, ...rest);
   };
   expect(commit(world, [1], 'b').sort()).toEqual([incrementPath(0), incrementPath(1)]);
-  expect([world.control.takeCommitLogErrno(), world.control.state]).toEqual([-28, 0]);
+  expect([world.control.takeCommitLogErrno(), world.control.state]).toEqual([ERRNO.ENOSPC, 0]);
 });
 
 test('after a failed sync of the log nothing becomes durable', () => {

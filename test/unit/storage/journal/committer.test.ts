@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { OPEN } from '../../../../src/env/files.ts';
+import { ERRNO, OPEN } from '../../../../src/env/files.ts';
 import { Committer, type JournalReport } from '../../../../src/storage/journal/committer.ts';
 import { Journal, MAX_UNSYNCED_MS, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
@@ -176,7 +176,7 @@ test('a failed sync is never retried, and nothing becomes durable afterwards', (
   expect(syncsOf(() => later(1000))).toEqual(['0']);
   expect(control.state).toBe(JOURNAL_STATE.syncFailed);
   expect(control.diskErrorText()).toMatch(/i\/o error/i);
-  expect(reports).toEqual([{ state: JOURNAL_STATE.syncFailed, errno: -5, shard: 0 }]);
+  expect(reports).toEqual([{ state: JOURNAL_STATE.syncFailed, errno: ERRNO.EIO, shard: 0 }]);
   append(0);
   expect(syncsOf(() => later(5000))).toEqual([]);
   expect(committer.finish()).toBe(false);

@@ -2,7 +2,7 @@
  * In-memory files with faults that a test can inject: loss of unsynced data, a full disk, and I/O errors.
  * `afterPowerLoss` simulates a power loss. The test chooses how much of each file's unsynced data survives.
  */
-import { type Files, OPEN } from '../../../../src/env/files.ts';
+import { ERRNO, type Files, OPEN } from '../../../../src/env/files.ts';
 
 interface MemoryFile {
   bytes: Buffer;
@@ -69,7 +69,7 @@ export class MemoryFiles implements Files {
     const growth = Math.max(0, position + length - file.length);
     if (growth > this.capacity) {
       length -= growth - this.capacity;
-      if (length <= 0) throw systemError('ENOSPC', -28);
+      if (length <= 0) throw systemError('ENOSPC', ERRNO.ENOSPC);
     }
     length = Math.min(length, this.shortWrites);
     if (position + length > file.bytes.length) {
@@ -99,7 +99,7 @@ export class MemoryFiles implements Files {
     for (const [path, other] of this.files) if (other === file) this.onSync(path);
     if (this.failSyncs > 0) {
       this.failSyncs--;
-      throw systemError('EIO', -5);
+      throw systemError('EIO', ERRNO.EIO);
     }
     this.syncs++;
     file.synced = Buffer.from(file.bytes.subarray(0, file.length));
