@@ -18,10 +18,14 @@ if (major < 22 || (major === 22 && minor < 12))
   fail(`Skein needs Node.js 22.12 or later; this is ${process.versions.node}.`);
 
 if (isClone) {
+  // `npm start` passes signals only to its shell, which may end without passing them on (src/server/main/shutdown.ts).
+  if (process.env.npm_lifecycle_event === 'start' && process.env.npm_package_name === 'skein-server')
+    process.env.SKEIN_PARENT = String(process.ppid);
   // The build has a process of its own, so that the server does not keep the memory of the bundler.
   const { spawnSync } = await import('node:child_process');
   // Only the Node.js of the clone is sure to run TypeScript.
-  const ownNode = fileURLToPath(new URL('../node_modules/node/bin/node', import.meta.url));
+  const name = process.platform === 'win32' ? 'node.exe' : 'node';
+  const ownNode = fileURLToPath(new URL(`../node_modules/node/bin/${name}`, import.meta.url));
   const built = spawnSync(existsSync(ownNode) ? ownNode : process.execPath, [builder], {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],

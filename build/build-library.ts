@@ -106,7 +106,7 @@ async function chunksOf(
 function withoutPaths(page: readonly BuiltFile[]): Plugin {
   return {
     name: 'without paths',
-    resolveId: (id) => (id.endsWith('/new-thread.ts') ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
+    resolveId: (id) => (/[\\/]new-thread\.ts$/.test(id) ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
     load(id) {
       if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('re2js');";
       return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;

@@ -35,15 +35,15 @@ const ENTRIES = [
  * features which are off do not cut it into pieces.
  */
 const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
-  'src/main': /\/(features\/list|main\/acceptor|start-options|replication-main)\.ts$/,
-  'workers/shard': /\/(features\/list|worker-thread|key-moves|replication-worker)\.ts$/,
+  'src/main': /[\\/](features[\\/]list|main[\\/]acceptor|start-options|replication-main)\.ts$/,
+  'workers/shard': /[\\/](features[\\/]list|worker-thread|key-moves|replication-worker)\.ts$/,
 };
 
 /**
  * What an entry needs before it has started the first worker, or when it is the client program. It must not wait for
  * the large file.
  */
-const EARLY = /\/(env\/[a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
+const EARLY = /[\\/](env[\\/][a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
 
 /**
  * Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. Other threads need
@@ -100,8 +100,8 @@ function groupsOf(entry: string) {
   // The tasks come first, so that they keep what they share with the list, which is rarely loaded.
   if (entry === 'workers/background')
     return [
-      { name: 'tasks', test: /\/(background-save|type-list)\.ts$/, priority: 1 },
-      { name: 'features', test: /\/features\/list\.ts$/ },
+      { name: 'tasks', test: /[\\/](background-save|type-list)\.ts$/, priority: 1 },
+      { name: 'features', test: /[\\/]features[\\/]list\.ts$/ },
     ];
   const test = ALWAYS_LOADED[entry];
   return test === undefined

@@ -4,6 +4,7 @@ import nodeModule from 'node:module';
 import type { Subcommand } from './config/settings-parser.ts';
 import { startWithNotifySocket } from './env/notify-socket.ts';
 import { THREADS_SHARE_FILES } from './env/runtime.ts';
+import { startOver } from './env/start-over.ts';
 
 const dataTools = () => import('../workers/data-tools.ts');
 /** Each loads its program, runs it with the arguments after its name, and returns the exit status. */
@@ -49,8 +50,8 @@ if (typeof process.execve === 'function' && !hasStartedOver && process.permissio
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const next = { ...env, ...wanted, SKEIN_STARTED_OVER: String(process.pid) };
   const opener = startWithNotifySocket(args, env);
-  if (opener !== null) process.execve(opener.path, opener.args, { ...next, ...opener.env });
-  if (Object.keys(wanted).length > 0) process.execve(process.execPath, args, next);
+  if (opener !== null) startOver(opener.path, opener.args, { ...next, ...opener.env });
+  if (Object.keys(wanted).length > 0) startOver(process.execPath, args, next);
 }
 const { enlargeYoungGeneration } = await import('./env/compiler.ts');
 enlargeYoungGeneration();

@@ -49,6 +49,9 @@ interface CommandLine {
   options: string;
 }
 
+/** Redis refuses `--port=7000`, and also `-p 7000`. Most other programs take them. */
+const NAME_AND_VALUE = /^--([\w-]+)=(.*)$/s;
+
 function isOption(arg: string): boolean {
   return arg.startsWith('--');
 }
@@ -61,10 +64,14 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
   // The argument after a name alone is its value, even if it begins with --.
   let nameMayFollow = true;
   for (; i < args.length; i++) {
-    const arg = toByteString(args[i]);
     const next = i + 1 < args.length ? args[i + 1] : undefined;
+    const isPort: boolean = nameMayFollow && args[i] === '-p' && /^\d+$/.test(next ?? '');
+    const arg: string = isPort ? '--port' : toByteString(args[i]);
     if (arg === '-' && (i === 0 || next === undefined)) {
       line.stdin = true;
+    } else if (nameMayFollow && NAME_AND_VALUE.test(arg)) {
+      const [, name, value] = NAME_AND_VALUE.exec(arg)!;
+      line.options += `${line.options === '' ? '' : '\n'}${name} ${quoteWord(value)} `;
     } else if (isOption(arg) && nameMayFollow) {
       if (line.options !== '') line.options += '\n';
       line.options += `${arg.slice(2)} `;
@@ -340,6 +347,7 @@ The configuration file has the format of redis.conf. "-" reads it from standard
 input. Each of its settings is an option, too:
   skein --port 7000 --appendfsync always
   skein /etc/redis/redis.conf --loglevel verbose --workers 4
+  skein -p 7000 --maxmemory=1gb
   echo 'port 7000' | skein -
 
 Without a file, Skein writes an append-only file in ./data and accepts

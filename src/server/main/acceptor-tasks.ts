@@ -34,6 +34,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
       run: (nowMs) => acceptor.containerWatch.tick(nowMs),
     },
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
+    { name: 'end with the shell of npm start', everyMs: 100, run: () => shutdown.checkParent() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
     { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
     {

@@ -29,6 +29,7 @@ import { temporaryName } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
+import { isDaemon } from './daemon.ts';
 import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
@@ -94,6 +95,8 @@ export class Shutdown {
   private forced = false;
   /** True once the server has served, so that the journal thread can run the last sync. */
   private served = false;
+  /** Under `npm start`, the id of the process that gets the signals in place of this one (bin/skein.js). */
+  private parent = isDaemon() ? undefined : process.env['SKEIN_PARENT'];
 
   constructor(deps: ShutdownDeps) {
     this.deps = deps;
@@ -107,6 +110,13 @@ export class Shutdown {
       onAbort: () => this.onAbort(),
       onError: (error) => this.die(stackOf(error)),
     });
+  }
+
+  /** Takes the end of the shell of `npm start` for the SIGTERM that has caused it. */
+  checkParent(): void {
+    if (this.parent === undefined || this.parent === String(process.ppid)) return;
+    this.parent = undefined;
+    if (!this.begun) this.onSignal('SIGTERM');
   }
 
   /** Notes that the data is loaded. */

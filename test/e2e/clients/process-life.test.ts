@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { ConnectionLost, frame, RespClient } from '../../support/resp-client.ts';
-import { serverUnderTest } from '../../support/server-command.ts';
+import { SKEIN_PROGRAM, serverUnderTest } from '../../support/server-command.ts';
 import { type Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { SHAPES, startShape } from './client-shapes.ts';
@@ -105,6 +105,23 @@ describe('shutdown', () => {
     server.signal('SIGTERM');
     expect(await server.exit()).toEqual(CLEAN);
     const again = servers.add(await server.restart());
+    expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
+  });
+
+  test.skipIf(stock)('under npm start, a signal that ends only the shell causes a clean shutdown', async () => {
+    const env = { npm_lifecycle_event: 'start', npm_package_name: 'skein-server' };
+    // The last word keeps any shell from giving its place to the server.
+    const args = ['-c', '"$0" "$@"; true', SKEIN_PROGRAM.program, ...SKEIN_PROGRAM.args];
+    const shell = await servers.start({
+      command: { kind: 'skein', program: 'sh', args },
+      options: { save: '3600 1' },
+      env,
+    });
+    await (await shell.connect()).must('SET', 'kept', 'yes');
+    shell.signal('SIGTERM');
+    // The server has the same output, so this waits for it, too.
+    await shell.exit();
+    const again = servers.add(await shell.restart({ command }));
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
   });
 

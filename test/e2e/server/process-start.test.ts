@@ -14,6 +14,16 @@ afterEach(() => servers.removeAll());
 const command = serverUnderTest();
 const AOF: StartOptions = { command, options: { appendonly: 'yes' }, skeinOptions: { workers: 2, shards: 2 } };
 
+describeSkein('a server that cannot start itself again', () => {
+  test('says so, and serves', async () => {
+    // A directory passes for executable, so it is the call itself that fails.
+    const nodeOptions = ['--import', 'data:text/javascript,process.execPath="/"'];
+    const server = await servers.start({ command, nodeOptions, startsOver: true });
+    expect(server.log()).toMatch(/Skein goes on without starting over: .*EACCES/);
+    expect(await (await server.connect()).call('PING')).toBe('PONG');
+  });
+});
+
 describeSkein('startup fails', () => {
   /** Returns the output of a failed start, without timestamps and the usual startup lines. */
   async function refusal(start: Partial<StartOptions>): Promise<string[]> {

@@ -1,10 +1,13 @@
+import { resolve } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { withUnixPaths } from '../../support/unix-paths.ts';
 import '../../../src/features/list.ts';
 import { nearestWord } from '../../../src/config/nearest-word.ts';
 import {
   informationWanted,
   loadSettings,
+  redactCommandLine,
   SettingsError,
   type SettingsSources,
   USAGE,
@@ -16,21 +19,20 @@ import { parseMemory, quoteWord, splitWords } from '../../../src/config/settings
 function world(files: Record<string, string> = {}, stdin = ''): SettingsSources {
   return {
     readFile(path) {
-      const text = files[path];
+      const text = files[withUnixPaths(path)];
       if (text === undefined) throw Object.assign(new Error('none'), { code: 'ENOENT' });
       return Buffer.from(text);
     },
     readStdin: () => Buffer.from(stdin),
-    listFiles: (pattern) =>
-      Object.keys(files).filter((name) => name.startsWith(pattern.slice(0, pattern.indexOf('*')))),
-    directory: (path) => (path === '/nowhere' ? null : path),
+    listFiles: (pattern) => Object.keys(files).filter((name) => name.startsWith(withUnixPaths(pattern).split('*')[0])),
+    directory: (path) => (withUnixPaths(path) === '/nowhere' ? null : path),
     cwd: '/work',
   };
 }
 
 function shown(args: string[], files: Record<string, string>, name: string, stdin = ''): string {
   const row = settingByName(name)!;
-  return row.codec.format(loadSettings(args, world(files, stdin)).values.get(row.name)!);
+  return withUnixPaths(row.codec.format(loadSettings(args, world(files, stdin)).values.get(row.name)!));
 }
 
 function refusal(args: string[], files: Record<string, string> = {}): string {
@@ -38,7 +40,7 @@ function refusal(args: string[], files: Record<string, string> = {}): string {
     loadSettings(args, world(files));
   } catch (error) {
     expect(error).toBeInstanceOf(SettingsError);
-    return (error as Error).message;
+    return withUnixPaths((error as Error).message);
   }
   throw new Error('was accepted');
 }
@@ -98,7 +100,7 @@ describe('loadSettings', () => {
     const { values, configFile, withoutEffect } = loadSettings([], world());
     expect([values.get('appendonly'), values.get('dir'), values.get('bind'), configFile, withoutEffect]).toEqual([
       1,
-      '/work/data',
+      resolve('/work/data'),
       '127.0.0.1 -::1',
       '',
       [],
@@ -113,10 +115,10 @@ describe('loadSettings', () => {
     const { values, configFile } = loadSettings(['a.conf'], world({ '/work/a.conf': 'port 7\n' }));
     expect([values.get('appendonly'), values.get('dir'), values.get('bind'), values.get('port'), configFile]).toEqual([
       0,
-      '/work',
+      resolve('/work'),
       '* -::*',
       7,
-      '/work/a.conf',
+      resolve('/work/a.conf'),
     ]);
   });
 
@@ -140,6 +142,16 @@ describe('loadSettings', () => {
     expect(shown(['--requirepass', 'ä "b'], {}, 'requirepass')).toBe(Buffer.from('ä "b').toString('latin1'));
     expect(shown(['--save', '--port', '5'], {}, 'save')).toBe('');
     expect(shown(['--port', '5', '--save'], {}, 'save')).toBe('');
+  });
+
+  test('--name=value and -p are options, except where a value is due', () => {
+    expect(shown(['--port=7000', '--timeout=5'], {}, 'port')).toBe('7000');
+    expect(shown(['--save', '1', '2', '-p', '7000'], {}, 'port')).toBe('7000');
+    expect(shown(['-p', '7000', '--requirepass=a= "b', '--timeout', '5'], {}, 'requirepass')).toBe('a= "b');
+    expect(shown(['--save=', '--port', '5'], {}, 'save')).toBe('');
+    for (const value of ['-p', '--port=1']) expect(shown(['--requirepass', value], {}, 'requirepass')).toBe(value);
+    expect(redactCommandLine(['--requirepass=secret'])).toBe('skein --requirepass (redacted)');
+    expect(refusal(['-x', '1'])).toContain('Settings are written --name value');
   });
 
   test('several words may be passed as one argument', () => {
