@@ -67,7 +67,7 @@ const BEFORE_MERGE = [
   'test/e2e/raft/{uncommitted-stream,waiting-peer}.test.ts',
   'test/e2e/replication/{dialects,failover,newer-masters,random-commands-replicated,replica,roles}.test.ts',
   'test/e2e/search/aggregation.test.ts',
-  'test/e2e/server/{cached-build,changed-settings,daemon,derived-rights,hostile-arguments,io-backend}.test.ts',
+  'test/e2e/server/{any-platform,cached-build,changed-settings,daemon,derived-rights,hostile-arguments,io-backend}.test.ts',
   'test/e2e/server/{local-secrets,process-start,removed-settings,reply-reader,server-lifecycle,sync-threads}.test.ts',
   'test/e2e/server/{tls-backends,workers-on-demand}.test.ts',
   'test/e2e/versions/mode-rules.test.ts',

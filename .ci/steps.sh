@@ -41,11 +41,11 @@ fail() { echo 0 1 0 >>"$report/counts"; echo "failed: $*" >>"$report/failures"; 
 must() { step "$@" || fail "${@:2}"; }
 
 # Installs what is missing of the programs that both levels need, and of the others that are named.
-packages() { # packages PROGRAM:PACKAGE...
+packages() { # packages PROGRAM-OR-FILE:PACKAGE...
   local missing=() pair
   for pair in redis-server:redis-server redis-cli:redis-tools tclsh:tcl dpkg-source:dpkg-dev openssl:openssl ip:iproute2 pgrep:procps \
     nft:nftables strace:strace "$@"; do
-    command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
+    command -v "${pair%%:*}" >/dev/null || [[ $pair == /* && -e ${pair%%:*} ]] || missing+=("${pair#*:}")
   done
   # tclsh ends with status 0 after an error in its standard input
   tclsh <<<'exit [catch {package require tls}]' >/dev/null 2>&1 || missing+=(tcl-tls)

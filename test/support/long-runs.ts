@@ -65,6 +65,10 @@ const LONG_RUNS: NamedRuns = {
     'clients and a Raft group on each supported version of Node.js',
     'node test/support/node-versions.ts',
   ],
+  wine: [
+    'the tests of `npm test` with Node.js for Windows, under Wine',
+    'bash test/platforms/wine.sh node_modules/vitest/vitest.mjs run --project parts --project quick',
+  ],
   transports: [
     "the tests of clients and crashes, and Redis's suite, on each of the two transports",
     `for io in node auto; do TEST_IO_BACKEND=$io ${vitest('e2e/clients', 'e2e/crash', 'e2e/soak')} && TEST_IO_BACKEND=$io bash test/compat/run-redis-suite.sh || exit; done`,

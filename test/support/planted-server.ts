@@ -5,7 +5,6 @@ import { readFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { PROJECT_DIRECTORY, SKEIN, SKEIN_FROM_SOURCE } from './server-command.ts';
 import type { StartOptions } from './server-process.ts';
 
@@ -58,7 +57,7 @@ export function planted(plants: readonly Plant[], env: Readonly<Record<string, s
   const texts = Object.fromEntries([...modules].map(([file, here]) => plantedModule(file, here)));
   return {
     command: SKEIN_FROM_SOURCE,
-    nodeOptions: ['--import', fileURLToPath(new URL('plant.ts', import.meta.url))],
+    nodeOptions: ['--import', new URL('plant.ts', import.meta.url).href],
     env: { ...env, ...texts, NODE_COMPILE_CACHE: PLANTED_CODE_CACHE },
   } satisfies StartOptions;
 }

@@ -188,8 +188,10 @@ export class ServerProcess {
 
   /** Sends SIGTERM, waits for the exit, and removes the directory if it was created here. */
   async stop(): Promise<Exit> {
-    this.child.kill('SIGTERM');
     try {
+      // Windows has no signal that one process can send and another one can handle.
+      if (process.platform === 'win32') (await this.connect()).send('SHUTDOWN\r\n');
+      else this.child.kill('SIGTERM');
       return await this.exit();
     } finally {
       await this.remove();

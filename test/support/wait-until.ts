@@ -3,8 +3,11 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** The default timeout for an expected event. On a busy machine even the start of a server can take 15 s. */
-export const TIMEOUT_MS = 45_000;
+/**
+ * The default timeout for an expected event. On a busy machine even the start of a server can take 15 s. Emulators get
+ * more (test/platforms).
+ */
+export const TIMEOUT_MS = Number(process.env['TEST_TIMEOUT_MS'] ?? 45_000);
 
 /** Resolves once `condition` holds; throws with `what` after `withinMs`. Asks again every `everyMs`. */
 export async function waitUntil(

@@ -1,6 +1,6 @@
 /** The documents name only files, headings and npm scripts that exist. */
 import { existsSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join } from 'node:path/posix';
 import { expect, test } from 'vitest';
 import { anchorOf } from '../../docs/.vitepress/links.ts';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';

@@ -3,7 +3,7 @@
  * stable compiler API.
  */
 import { globSync, readFileSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { basename, dirname, join, sep } from 'node:path';
 
 export interface Source {
   /** The path is relative to the project directory, and uses `/`. */
@@ -19,9 +19,9 @@ const PRODUCT = /^(src|native-free-shm|workers)\//;
 /** A program writes these files. */
 const GENERATED = /^src\/embedded\/(db\/db-commands|server-settings)\.ts$/;
 
-/** Returns the paths that match a pattern, without those of installed packages. */
+/** Returns the paths that match a pattern, with `/`, and without those of installed packages. */
 export function projectFiles(root: string, pattern: string): string[] {
-  return globSync(pattern, { cwd: root, exclude: ['**/node_modules'] });
+  return globSync(pattern, { cwd: root, exclude: ['**/node_modules'] }).map((path) => path.replaceAll(sep, '/'));
 }
 
 /** Every TypeScript file of the project. */

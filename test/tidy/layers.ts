@@ -1,6 +1,6 @@
 /** The layers of the source, and the check that imports only run downwards. ARCHITECTURE.md explains the layers. */
 import { readFileSync } from 'node:fs';
-import { dirname, join, normalize } from 'node:path';
+import { dirname, join, normalize } from 'node:path/posix';
 import { codeOf, type Source } from './house-rules.ts';
 
 /** Returns the directories of the features, in the order in which src/features/list.ts declares them. */

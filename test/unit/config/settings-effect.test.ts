@@ -11,7 +11,9 @@ const TABLES =
 
 const sources = ['src', 'workers']
   .flatMap((directory) =>
-    readdirSync(new URL(directory, ROOT), { recursive: true }).map((name) => `${directory}/${name}`),
+    readdirSync(new URL(directory, ROOT), { recursive: true }).map((name) =>
+      `${directory}/${name}`.replaceAll('\\', '/'),
+    ),
   )
   .filter((path) => path.endsWith('.ts') && !TABLES.test(path))
   .map((path) => ({ path, text: readFileSync(new URL(path, ROOT), 'utf8') }));

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { missingFeatureOf, parseAlone } from '../../../src/config/setting.ts';
@@ -178,7 +179,7 @@ describe('skein.conf', () => {
   test("parses to Redis's defaults", () => {
     const values = load(settingsDocument());
     for (const row of SETTINGS) {
-      const expected = row.name === 'dir' ? '/work' : row.defaultValue;
+      const expected = row.name === 'dir' ? resolve('/work') : row.defaultValue;
       expect([row.name, values[row.name]]).toEqual([row.name, expected]);
     }
   });

@@ -66,13 +66,17 @@ test.each([
   client.destroy();
 });
 
-test('the socket for node-redis is private, and goes with its server', async () => {
-  const other = await createServer({ port: false });
-  const directory = dirname((await nodeRedisOptions(other)).socket.path);
-  expect(statSync(directory).mode & 0o777).toBe(0o700);
-  await other.close();
-  expect(existsSync(directory)).toBe(false);
-});
+// On Windows it is a named pipe, which has no directory and no mode.
+test.skipIf(process.platform === 'win32')(
+  'the socket for node-redis is private, and goes with its server',
+  async () => {
+    const other = await createServer({ port: false });
+    const directory = dirname((await nodeRedisOptions(other)).socket.path);
+    expect(statSync(directory).mode & 0o777).toBe(0o700);
+    await other.close();
+    expect(existsSync(directory)).toBe(false);
+  },
+);
 
 // The second way also fires the timer by which a worker gives up its blocking command, and connects again.
 test.each<[string, (ms: number) => unknown]>([

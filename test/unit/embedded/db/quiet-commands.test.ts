@@ -200,7 +200,9 @@ test('a journal that is switched on later has each call when it returns', async 
   await db.async.call('CONFIG', 'SET', 'appendonly', 'yes');
   const isReady = /aof_enabled:1\r\naof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0/;
   await waitUntil('the journal is on', () => isReady.test(String(db.call('INFO', 'persistence'))));
-  const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
+  // The lock files beside it cannot be read on Windows.
+  const entries = readdirSync(join(dir, 'appendonlydir'), { recursive: true, withFileTypes: true });
+  const files = entries.filter((file) => file.isFile());
   for (const key of KEYS.slice(0, 20)) {
     db.rpush(key, 'x');
     expect(files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1')).join()).toContain(`${key}\r`);

@@ -301,7 +301,8 @@ describe('it is the same server', () => {
     const server = await start({ port: false, dir, appendonly: true });
     server.db.select(3).set('k', 'first');
     server.db.multi().set('a', 'second').exec();
-    const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((file) => file.isFile());
+    const entries = readdirSync(join(dir, 'appendonlydir'), { recursive: true, withFileTypes: true });
+    const files = entries.filter((file) => file.isFile());
     expect(files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1')).join()).toMatch(
       /first.*second/s,
     );

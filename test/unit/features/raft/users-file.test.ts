@@ -28,7 +28,9 @@ test('the newest users are stored, for their owner only', async () => {
   const { file, directory, store, revision } = newFile();
   for (const number of [1, 2, 3]) store(number);
   await file.flush();
-  expect([revision(), statSync(`${directory}/users`).mode & 0o777]).toEqual([3, 0o600]);
+  expect(revision()).toBe(3);
+  // Windows has no modes.
+  if (process.platform !== 'win32') expect(statSync(`${directory}/users`).mode & 0o777).toBe(0o600);
 });
 
 test('a failed write is logged once, and repeated later', async () => {

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import '../../../../src/features/list.ts';
 import { loadSettings } from '../../../../src/config/settings-parser.ts';
@@ -16,7 +17,7 @@ function summary(options: string, open: Record<string, [string, number][]> = {})
 test('names every socket, and an address of the dashboard that a browser can open', () => {
   expect(summary('--unixsocket /s', { tcp: [['::1', 1]], tls: [['10.0.0.1', 2]], http: [['0.0.0.0', 3]] })).toEqual([
     'Listening on [::1]:1, 10.0.0.1:2 (TLS), /s',
-    'Data directory: /work/data',
+    `Data directory: ${resolve('/work/data')}`,
     'Durability: appendfsync everysec: a power failure can lose the last second',
     'Dashboard: http://127.0.0.1:3/dashboard/',
   ]);

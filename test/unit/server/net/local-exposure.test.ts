@@ -18,7 +18,10 @@ const modeOf = (name: string): number | undefined => {
 const ignore = (): void => {};
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test('the Unix socket has its mode before it listens, and is removed when it closes', async () => {
+// Windows has no Unix sockets for Node.js, and no modes: a file has the rights of its directory.
+const withModes = test.skipIf(process.platform === 'win32');
+
+withModes('the Unix socket has its mode before it listens, and is removed when it closes', async () => {
   // Every way to listen ends in this method of Node.
   const prototype = net.Server.prototype as unknown as { _listen2(...args: unknown[]): void };
   const listen = prototype._listen2;
@@ -36,7 +39,7 @@ test('the Unix socket has its mode before it listens, and is removed when it clo
   ).rejects.toThrow(/^bind: /);
 });
 
-test('only its owner can read the secret of a Raft group', () => {
+withModes('only its owner can read the secret of a Raft group', () => {
   writeIdentity(systemFiles, directory, {} as NodeIdentity);
   expect(modeOf('identity')).toBe(0o600);
 });

@@ -1,5 +1,6 @@
 /** Keeps the list of the state beside the keys complete, and checks what it makes of the replies of other servers. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { normalize } from 'node:path';
 import { expect, test } from 'vitest';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Reply } from '../../../../src/resp/reply-decoder.ts';
@@ -39,7 +40,7 @@ test('only the features that OTHER_STATE knows store definitions', () => {
   const storing = readdirSync(features, { recursive: true, encoding: 'utf8' }).filter(
     (path) => path.endsWith('.ts') && readFileSync(new URL(path, features), 'utf8').includes('.putDefinition('),
   );
-  expect(storing).toEqual(['search/definitions/catalog.ts']);
+  expect(storing).toEqual([normalize('search/definitions/catalog.ts')]);
 });
 
 const error = (text: string): Reply => ({ kind: 'error', text, items: [] });
