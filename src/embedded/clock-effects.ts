@@ -1,6 +1,7 @@
 /** What a server does in its own thread when its clock is changed (server-clock.ts). */
 import { setImmediate } from '../env/real-time.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
+import type { Keyspace } from '../storage/keyspace/keyspace.ts';
 import type { EmbeddedHost } from './embedded-host.ts';
 import type { ClockListener } from './server-clock.ts';
 
@@ -19,12 +20,14 @@ async function turns(count: number): Promise<void> {
 /** Reschedules timers and expires keys after a change. `afterChange` waits for that, as long as it makes progress. */
 export class ClockEffects implements ClockListener {
   private readonly host: EmbeddedHost;
-  private readonly worker: WorkerThread;
+  /** It is null after the server's end, because the program may keep its clock. */
+  private worker: WorkerThread | null;
   private isScheduled = false;
 
   constructor(host: EmbeddedHost, worker: WorkerThread) {
     this.host = host;
     this.worker = worker;
+    host.atExit(() => (this.worker = null));
   }
 
   beforeChange(): Promise<void> {
@@ -32,17 +35,19 @@ export class ClockEffects implements ClockListener {
   }
 
   onChange(): void {
+    const { worker } = this;
+    if (worker === null) return;
     // A shard would wait out a small step back. But a frozen clock does not catch up, and a test counts single
     // milliseconds.
-    this.worker.executor.time.toleranceMs = 0;
+    worker.executor.time.toleranceMs = 0;
     if (this.isScheduled) return;
     this.isScheduled = true;
     // A change of the fake timers is noticed in the middle of a command.
     this.host.soon(() => {
       this.isScheduled = false;
       this.host.rescheduleTimers();
-      this.worker.readClock();
-      this.worker.maintenance.run();
+      worker.readClock();
+      worker.maintenance.run();
     });
   }
 
@@ -58,9 +63,13 @@ export class ClockEffects implements ClockListener {
     }
   }
 
+  private get spaces(): readonly Keyspace[] {
+    return this.worker?.access.spaces ?? [];
+  }
+
   private hasExpiredKeys(): boolean {
     const nowMs = this.host.clock.wallMs();
-    return this.worker.access.spaces.some((space) =>
+    return this.spaces.some((space) =>
       Array.from({ length: space.databases }).some((_, db) => space.expiries.firstExpiry(db) <= nowMs),
     );
   }
@@ -68,8 +77,7 @@ export class ClockEffects implements ClockListener {
   /** Returns the number of keys that have an expiry time. */
   private expiries(): number {
     let sum = 0;
-    for (const space of this.worker.access.spaces)
-      for (let db = 0; db < space.databases; db++) sum += space.expiries.count(db);
+    for (const space of this.spaces) for (let db = 0; db < space.databases; db++) sum += space.expiries.count(db);
     return sum;
   }
 }

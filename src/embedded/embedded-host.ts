@@ -5,9 +5,12 @@
  * Invariant 1: after `end` no function of the server runs any more, and nothing of it keeps the process alive.
  * Invariant 2: the event loop calls the server only through `guard`, `soon`, `after` and `watch`, so no error reaches
  *              the program.
+ * Invariant 3: when `closed` settles, the server's threads have ended and the host refers to nothing of the server. So
+ *              the program may keep the host.
  */
 import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
+import { forgetServers } from '../env/module-state.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../env/real-time.ts';
 import { isError } from '../env/thrown.ts';
 import { skeinError } from './errors.ts';
@@ -33,7 +36,7 @@ export class EmbeddedHost implements Host {
    * V8 does not count shared memory. This buffer stands in for it, so that closed servers are collected before there
    * are many.
    */
-  readonly weight = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
+  weight: ArrayBuffer | null = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
   /** Hundreds of servers may wait for their collection, and a process has 128 TiB. */
   readonly maxDataBytes = 8 * 2 ** 30;
   /** Resolves at the end of the server; rejects if it was a failure. */
@@ -42,11 +45,12 @@ export class EmbeddedHost implements Host {
   readonly nowMicros: () => number;
   letsProcessEnd = false;
   hasEnded = false;
-  private readonly settle: (failure: Error | null) => void;
+  private readonly settle: (failure: unknown) => void;
   private readonly onLine: (line: string) => void;
   private readonly waiting = new Set<Waiting>();
-  private readonly frees: (() => void)[] = [];
-  private onError: ProcessEvents['onError'] = (error) => this.end(error);
+  private readonly frees: (() => unknown)[] = [];
+  private readonly lastFrees: (() => void)[] = [];
+  private onError: ProcessEvents['onError'] | null = null;
   /** The error that has ended the server. */
   private failure: unknown = null;
 
@@ -58,7 +62,7 @@ export class EmbeddedHost implements Host {
     this.onLine = onLine;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.closed = promise;
-    this.settle = (failure) => (failure === null ? resolve() : reject(failure));
+    this.settle = (failure) => (failure === null ? resolve() : reject(serverFailed(failure)));
     // A program that ignores `closed` must not get an unhandled rejection.
     promise.catch(() => {});
   }
@@ -135,7 +139,8 @@ export class EmbeddedHost implements Host {
     if (error === ENDED || this.hasEnded) return;
     this.failure ??= error;
     try {
-      this.onError(error);
+      if (this.onError === null) this.end(error);
+      else this.onError(error);
     } catch (thrown) {
       if (thrown !== ENDED) this.end(thrown);
     }
@@ -171,8 +176,12 @@ export class EmbeddedHost implements Host {
 
   readonly kill = (signal: string): never => this.exit(1, `The server was ended by ${signal}`);
 
-  readonly atExit = (free: () => void): void => {
+  readonly atExit = (free: () => unknown): void => {
     this.frees.push(free);
+  };
+
+  readonly afterThreads = (free: () => void): void => {
+    this.lastFrees.push(free);
   };
 
   /**
@@ -183,10 +192,26 @@ export class EmbeddedHost implements Host {
     if (this.hasEnded) return;
     this.hasEnded = true;
     for (const timer of this.waiting) timer.close();
-    for (const free of this.frees.splice(0)) free();
-    if (failure === null) this.settle(null);
-    else this.settle(skeinError('SKEIN_SERVER_FAILED', firstLine(failure), { cause: failure }));
+    Promise.all(this.frees.splice(0).map((free) => free()))
+      .then(() => this.letGo())
+      .then(
+        () => this.settle(failure),
+        (error) => this.settle(failure ?? error),
+      );
   }
+
+  private letGo(): void {
+    this.onError = this.weight = null;
+    for (const free of this.lastFrees.splice(0)) free();
+    forgetServers();
+  }
+}
+
+/** Returns the error with which `closed` rejects. */
+function serverFailed(failure: unknown): Error {
+  // Until its stack is read, an error refers to the objects whose methods were running.
+  if (isError(failure)) void failure.stack;
+  return skeinError('SKEIN_SERVER_FAILED', firstLine(failure), { cause: failure });
 }
 
 function firstLine(failure: unknown): string {

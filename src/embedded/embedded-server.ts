@@ -117,11 +117,13 @@ export class EmbeddedServer implements SkeinServer {
   readonly replica: Replica | null = null;
   private readonly replicaMemory: ReplicaMemory | null = null;
   private readonly embeddedHost: EmbeddedHost;
-  private readonly acceptor: Acceptor;
-  private readonly worker: WorkerThread;
+  private readonly runner: LocalRunner;
+  /** These lead to the server's memory. They are null after its end, because the program may keep this object. */
+  private acceptor: Acceptor | null;
+  private worker: WorkerThread | null;
   private threads: AttachedThreads | null = null;
   private ownDb: Db | null = null;
-  private lastHost = '127.0.0.1';
+  private address = { host: '127.0.0.1', port: 0, password: '' };
 
   constructor(host: EmbeddedHost, acceptor: Acceptor, worker: WorkerThread, plan: ReplicaPlan | null) {
     this.embeddedHost = host;
@@ -130,6 +132,12 @@ export class EmbeddedServer implements SkeinServer {
     this.closed = host.closed;
     this.clockEffects = new ClockEffects(host, worker);
     this.clock = new ProgramClock(host.clock, this.clockEffects);
+    this.runner = new LocalRunner(worker, acceptor, host);
+    this.readAddress();
+    host.atExit(() => {
+      this.readAddress();
+      this.acceptor = this.worker = this.threads = null;
+    });
     if (plan === null) return;
     const { replication, settings } = worker.start;
     this.replicaMemory = { link: replication.link, settings, timeoutMs: plan.timeoutMs };
@@ -138,35 +146,39 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   get db(): Db {
-    this.ownDb ??= createDb(runnerFor(this.replica, new LocalRunner(this.worker, this.acceptor, this.embeddedHost)));
+    this.ownDb ??= createDb(runnerFor(this.replica, this.runner));
     return this.ownDb;
   }
 
-  get port(): number {
-    return this.acceptor.settings.number('port');
+  /** Returns the address as CONFIG SET has left it, or the last one if the server has ended. */
+  private readAddress(): typeof this.address {
+    if (this.acceptor === null) return this.address;
+    const { listeners, settings } = this.acceptor;
+    // A name in `bind` could also lead to another address, where another server has this port.
+    const [open] = listeners.addressesOf('tcp');
+    const host = open === undefined ? this.address.host : reachableHost(open.address);
+    const password = Buffer.from(settings.text('requirepass'), 'latin1').toString();
+    return (this.address = { host, port: settings.number('port'), password });
   }
 
-  /**
-   * The first address on which it listens. A name in `bind` could also lead to another address, where another server
-   * has this port.
-   */
+  get port(): number {
+    return this.readAddress().port;
+  }
+
   get host(): string {
-    const [open] = this.acceptor.listeners.addressesOf('tcp');
-    if (open !== undefined) this.lastHost = reachableHost(open.address);
-    return this.lastHost;
+    return this.readAddress().host;
   }
 
   get url(): string {
-    const { host, port } = this;
+    const { host, port, password } = this.readAddress();
     if (port === 0) throw noPortError();
-    const password = Buffer.from(this.acceptor.settings.text('requirepass'), 'latin1').toString();
     const user = password === '' ? '' : `:${encodeURIComponent(password)}@`;
     return `redis://${user}${addressText(host, port)}`;
   }
 
   private get running(): WorkerThread {
-    if (this.embeddedHost.hasEnded) throw skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
-    return this.worker;
+    if (this.embeddedHost.hasEnded) throw serverClosed();
+    return this.worker!;
   }
 
   connect(): Duplex {
@@ -176,13 +188,12 @@ export class EmbeddedServer implements SkeinServer {
   /** Serves a connection that the program has opened in another thread. */
   servePort(port: MessagePort): void {
     if (this.embeddedHost.hasEnded) port.close();
-    else servePort(this.worker, port);
+    else servePort(this.running, port);
   }
 
   /** The first use makes the latches wait for attached readers. */
   get attachedThreads(): AttachedThreads {
-    if (this.embeddedHost.hasEnded) throw serverClosed();
-    return (this.threads ??= new AttachedThreads(this.embeddedHost, this.worker, this.replicaMemory));
+    return (this.threads ??= new AttachedThreads(this.embeddedHost, this.running, this.replicaMemory));
   }
 
   share(): SharedServer {
@@ -196,7 +207,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async snapshot(): Promise<ServerSnapshot> {
-    return keepKeys(this.running);
+    return keepKeys(() => this.running);
   }
 
   async restore(snapshot: ServerSnapshot): Promise<void> {
@@ -205,11 +216,11 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   async close(): Promise<void> {
-    const { embeddedHost, acceptor } = this;
+    const { embeddedHost } = this;
     let errorText = '';
     const stop = (force: boolean): void =>
       embeddedHost.watch(
-        acceptor.shutdown.request({ save: null, now: true, force }, (reply) => {
+        this.acceptor!.shutdown.request({ save: null, now: true, force }, (reply) => {
           errorText = reply.slice(1).trimEnd();
           stop(true);
         }),

@@ -59,7 +59,7 @@ export class KeptKeys implements ServerSnapshot {
 }
 
 /** Copies all live keys and the definitions under all latches. Lifetimes are kept as the time that is left now. */
-export async function keepKeys({ access, executor, host }: WorkerThread): Promise<KeptKeys> {
+export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
   const parts: Buffer[] = [RESTORE];
   const layout: number[] = [];
   let length = RESTORE.length;
@@ -69,7 +69,9 @@ export async function keepKeys({ access, executor, host }: WorkerThread): Promis
     parts.push(part);
     length += part.length;
   };
-  await underAllLatchesSoon(access, () => {
+  await underAllLatchesSoon(running().access, () => {
+    // The server may have ended during the wait, and its memory is empty then.
+    const { access, executor, host } = running();
     const { store } = executor.ctx.scripting!;
     store.sync();
     records = [...store.definitions.values()].flatMap((definition) => definition.records);

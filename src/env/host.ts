@@ -74,9 +74,14 @@ export interface Host {
   kill(signal: 'SIGSEGV'): void;
   /**
    * Has `free` called at the end of a server whose process goes on. It should release what the end of the process
-   * would.
+   * would. If it ends a thread, it returns a promise of that.
    */
-  atExit(free: () => void): void;
+  atExit(free: () => unknown): void;
+  /**
+   * Like `atExit`, but `free` is called when the threads have ended. It is for what they use, too: the program could
+   * get the number of a closed file for one of its own, and a thread would write to that.
+   */
+  afterThreads(free: () => void): void;
 }
 
 export const processHost: Host = {
@@ -119,4 +124,5 @@ export const processHost: Host = {
   collectBuffers: () => collector()(),
   kill: (signal) => void process.kill(process.pid, signal),
   atExit() {},
+  afterThreads() {},
 };

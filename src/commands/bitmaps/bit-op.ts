@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
@@ -22,7 +23,7 @@ const NO_BYTES = Buffer.alloc(0);
 const OPERATIONS = Object.entries(BIT_OPERATION) as readonly [name: string, operation: BitOperation][];
 /** Reused for results that fit into it. */
 const buffer = Buffer.alloc(64 * 1024);
-const sources = new ByteRanges();
+const sources = reused(new ByteRanges());
 
 /** Returns the operation in argument 1, or null after an error reply, also if the number of sources is wrong. */
 function operationArgument(args: Args, reply: ReplyWriter): BitOperation | null {

@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -24,9 +25,9 @@ const WEIGHTS_TOO_BIG = 'OOM the weights of repeated elements need too much memo
 const KEPT_GETS = 64;
 
 const request = new SortRequest();
-const by = new SortPattern();
-const gets: SortPattern[] = [];
-const cursor = new SetCursor();
+const by = reused(new SortPattern());
+const gets: SortPattern[] = reused([]);
+const cursor = reused(new SetCursor());
 /** The elements; without ALPHA their scores are the weights by which they are sorted. */
 const elements = new ScoreCollector();
 /** The weights for BY with ALPHA, indexed like the elements. A score of 0 means that the element has no weight. */

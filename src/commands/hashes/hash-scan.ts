@@ -2,6 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import { TYPE_HASH } from '../../storage/keyspace/entry.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { openHash, replyValueAt } from './hash-access.ts';
@@ -9,6 +10,7 @@ import { openHash, replyValueAt } from './hash-access.ts';
 const LIST = 0;
 let ctx: CommandContext;
 let hashes: Hashes;
+afterEachServer(() => (ctx = hashes = undefined!));
 
 export const HASH_WALK: MemberWalk = {
   type: TYPE_HASH,

@@ -2,6 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { KEEP_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -20,7 +21,7 @@ import { storeBytes } from '../strings/string-value.ts';
 import { DAMAGED, openHyperLogLog } from './hyper-log-log-update.ts';
 
 const scratch = new HyperLogLogScratch();
-const walk = new RunWalk();
+const walk = reused(new RunWalk());
 
 export function pfdebug(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const h = ctx.findWrite(2);

@@ -5,6 +5,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
@@ -32,10 +33,10 @@ class SetInput {
 }
 
 const collector = new ScoreCollector();
-const cursor = new SetCursor();
-const pool: SetInput[] = [];
+const cursor = reused(new SetCursor());
+const pool: SetInput[] = reused([]);
 /** The inputs of the running command, in the order of its arguments. */
-const inputs: SetInput[] = [];
+const inputs: SetInput[] = reused([]);
 let found = 0;
 
 /**

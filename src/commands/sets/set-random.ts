@@ -4,6 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { drawnCount, drawRepeatedly } from '../../engine/api/repeated-draws.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
@@ -21,7 +22,7 @@ const MEMBERS_PER_RECORD = 1024;
  */
 const FEW_OF = 3;
 
-const cursor = new SetCursor();
+const cursor = reused(new SetCursor());
 
 export function spop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(ERR.SYNTAX);

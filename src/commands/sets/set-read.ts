@@ -2,12 +2,13 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 
-const cursor = new SetCursor();
+const cursor = reused(new SetCursor());
 
 /** Replies 1 if argument `arg` is in the set of the last look-up, else 0. */
 function replyIsMember(ctx: CommandContext, args: Args, arg: number, reply: ReplyWriter): void {

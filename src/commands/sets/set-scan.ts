@@ -1,11 +1,13 @@
 /** How SSCAN walks a set. */
 
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
+import { afterEachServer, reused } from '../../env/module-state.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 
-const members = new SetCursor();
+const members = reused(new SetCursor());
 let sets: Sets;
+afterEachServer(() => (sets = undefined!));
 let root = 0;
 let encoding = 0;
 

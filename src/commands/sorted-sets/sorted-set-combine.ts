@@ -6,6 +6,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -207,7 +208,7 @@ function refuse(reply: ReplyWriter, error: string): false {
   return false;
 }
 
-const combination = new Combination();
+const combination = reused(new Combination());
 
 /** Runs the command that `form` describes. A form with an event stores the result in key argument 1. */
 export function combine(ctx: CommandContext, args: Args, form: CombineForm, reply: ReplyWriter): void {

@@ -1,6 +1,8 @@
 /** An input of ZUNION, ZINTER and ZDIFF: a sorted set, a set, or an absent key. */
+
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { reused } from '../../env/module-state.ts';
 import { TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { SetCursor } from '../../storage/types/sets/set-value.ts';
@@ -8,7 +10,7 @@ import { SetCursor } from '../../storage/types/sets/set-value.ts';
 /** The score of the members of a set. */
 const MEMBER_SCORE = 1;
 /** The inputs share one cursor, because it takes a kilobyte of the heap and only one input is visited at a time. */
-const cursor = new SetCursor();
+const cursor = reused(new SetCursor());
 
 /**
  * `element` gets one element after the other and returns false to stop. It may look members up with CombineInput.find

@@ -1,6 +1,7 @@
 /** ZSCAN. */
 
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import { formatDouble, formatG17 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
@@ -8,6 +9,7 @@ import type { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.t
 import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 
 let sets: SortedSets;
+afterEachServer(() => (sets = undefined!));
 let root = 0;
 
 export const SORTED_SET_WALK: MemberWalk = {

@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -22,7 +23,7 @@ const DEFAULT_COUNT = 100;
 const ATTEMPTS_PER_ENTRY = 10;
 const MAX_COUNT = 2 ** 59;
 
-const access = new GroupAccess();
+const access = reused(new GroupAccess());
 const id = new StreamId();
 const lastId = new StreamId();
 const present = new StreamId();

@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -20,8 +21,8 @@ const GROUP = 2;
  */
 const OUTCOME = { missing: -1, deleted: 1, kept: 2 } as const;
 
-const access = new GroupAccess();
-const groupReferences = new GroupReferences();
+const access = reused(new GroupAccess());
+const groupReferences = reused(new GroupReferences());
 const id = new StreamId();
 
 // ---- arguments of the running command

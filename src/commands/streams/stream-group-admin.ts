@@ -2,6 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
@@ -20,7 +21,7 @@ const NO_KEY =
   'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM ' +
   'option to create an empty stream automatically.';
 
-const access = new GroupAccess();
+const access = reused(new GroupAccess());
 const id = new StreamId();
 
 // ---- options of the running CREATE or SETID

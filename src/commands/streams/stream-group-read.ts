@@ -10,6 +10,7 @@ import { WORK_PER_STEP } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
@@ -40,6 +41,7 @@ const greatest = new StreamId();
 
 // ---- the key that is being read
 let streams: Streams;
+afterEachServer(() => (streams = undefined!));
 let root = 0;
 let group = 0;
 let consumer = 0;

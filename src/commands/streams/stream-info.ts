@@ -4,6 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
@@ -24,7 +25,7 @@ import { idmpDuration, idmpMaxSize, idsCountSince } from './stream-producer-ids.
 
 const DEFAULT_FULL_COUNT = 10;
 
-const access = new GroupAccess();
+const access = reused(new GroupAccess());
 const id = new StreamId();
 
 function replyCount(reply: ReplyWriter, count: bigint | null): void {

@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -16,7 +17,7 @@ const GROUP = 2;
 const MODE = 3;
 const RESERVED_BYTES = 512 * 1024;
 
-const access = new GroupAccess();
+const access = reused(new GroupAccess());
 const id = new StreamId();
 
 // ---- arguments of the running command

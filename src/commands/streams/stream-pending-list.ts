@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamGroups } from '../../storage/types/streams/stream-group.ts';
@@ -13,7 +14,7 @@ import { GroupAccess } from './stream-group-lookup.ts';
 const KEY = 1;
 const GROUP = 2;
 
-const access = new GroupAccess();
+const access = reused(new GroupAccess());
 const from = new StreamId();
 const to = new StreamId();
 

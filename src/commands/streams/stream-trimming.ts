@@ -4,6 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { RecordWriter } from '../../engine/api/records/record-sink.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ID_FORM, MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
@@ -19,7 +20,7 @@ const NODES_AT_ONCE = 100;
 const DEFAULT_LIMIT_ENTRIES = 10_000;
 const MAX_LIMIT_ENTRIES = 1_000_000;
 
-const groupReferences = new GroupReferences();
+const groupReferences = reused(new GroupReferences());
 const selective = new SelectiveTrim();
 
 /** Parses the options, trims by them, and records the trim so that a replay has the same result. `parse` resets it. */

@@ -19,13 +19,13 @@ type Done = (error?: Error | null) => void;
 
 /** A duplex stream of RESP bytes. A write completes only when the server has given credit for all of it. */
 export class ConnectionStream extends Duplex {
-  private readonly link: ServerLink;
+  /** It is null after the close, so that a stream which the program keeps does not keep the server. */
+  private link: ServerLink | null;
   private creditBytes = WINDOW_BYTES;
   /** The output of the server for which it has got no credit yet. */
   private takenBytes = 0;
   /** The rest of a write that waits for credit. */
   private unsent: { bytes: Buffer; done: Done } | null = null;
-  private hasServerClosed = false;
 
   constructor(open: OpenLink) {
     super({ allowHalfOpen: false, decodeStrings: false });
@@ -35,7 +35,7 @@ export class ConnectionStream extends Duplex {
   }
 
   private receive(message: ToClient): void {
-    if (this.destroyed || this.hasServerClosed) return;
+    if (this.link === null) return;
     if (message.kind === 'bytes') {
       this.takenBytes += message.bytes.length;
       if (this.push(asBuffer(message.bytes))) this.giveCredit();
@@ -43,7 +43,7 @@ export class ConnectionStream extends Duplex {
     }
     if (message.kind === 'credit') this.creditBytes += message.bytes;
     else {
-      this.hasServerClosed = true;
+      this.link = null;
       this.push(null);
       // As with a socket, the end is noticed even if nobody reads.
       this.read(0);
@@ -57,13 +57,13 @@ export class ConnectionStream extends Duplex {
     const bytes = this.takenBytes;
     if (bytes < CREDIT_BYTES) return;
     this.takenBytes = 0;
-    this.link.send({ kind: 'credit', bytes });
+    this.link?.send({ kind: 'credit', bytes });
   }
 
   private send(bytes: Buffer, done: Done): void {
     // The reader learns of the close after the last reply. An error here would destroy the stream with the replies in
     // it.
-    if (this.hasServerClosed) return done();
+    if (this.link === null) return done();
     const count = Math.min(bytes.length, this.creditBytes);
     this.creditBytes -= count;
     if (count > 0) this.link.send({ kind: 'bytes', bytes: count === bytes.length ? bytes : bytes.subarray(0, count) });
@@ -88,12 +88,13 @@ export class ConnectionStream extends Duplex {
   }
 
   override _final(done: Done): void {
-    this.link.send({ kind: 'end' });
+    this.link?.send({ kind: 'end' });
     done();
   }
 
   override _destroy(error: Error | null, done: Done): void {
-    this.link.send({ kind: 'close' });
+    this.link?.send({ kind: 'close' });
+    this.link = null;
     this.unsent?.done(
       error ?? skeinError('SKEIN_CONNECTION_CLOSED', 'The connection was destroyed before all bytes were written'),
     );

@@ -135,12 +135,12 @@ export class AttachedThreads {
     return more;
   }
 
-  private close(): void {
+  private async close(): Promise<void> {
     markClosed(this.control);
     this.doorbell.close();
     for (const thread of this.threads.values()) thread.wake();
     this.threads.clear();
     // Its end closes the ports of the attached threads, which then let go of the memory.
-    if (this.watcher !== null) this.host.watch(this.watcher.terminate());
+    await this.watcher?.terminate();
   }
 }

@@ -24,7 +24,7 @@ import type { Connection } from '../../server/net/connection.ts';
 import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { ACCEPTOR, PAUSE_BITS, STATE } from '../../storage/shard/shared-memory.ts';
+import { ACCEPTOR, PAUSE_BITS, PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
 import { ConnectionStream } from '../adapters/connection-stream.ts';
 import { linkInThread } from '../adapters/pipe-links.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
@@ -81,12 +81,15 @@ export class LocalRunner implements CommandRunner {
     this.databases = worker.settings.number('databases');
     const connect = (): ByteStream => {
       if (host.hasEnded) throw this.closedError();
-      return new ConnectionStream(linkInThread(worker, makeOwnClient));
+      return new ConnectionStream(linkInThread(this.worker, makeOwnClient));
     };
     this.pool = new ConnectionPool(connect, () => this.closedError());
+    // The program may keep its `db`. Each call asks `hasEnded` before it uses one of these.
+    host.afterThreads(() => Object.assign(this, { worker: null, upkeep: null, quiet: null, connection: null }));
   }
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    if (this.host.hasEnded) throw this.closedError();
     if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
     return this.pool.runAsync(request, signal);
   }
@@ -368,7 +371,9 @@ export class LocalRunner implements CommandRunner {
   }
 
   private closedError(): Error {
-    if (this.host.hasEnded) return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+    // A server with a journal closes its connections some time before its end.
+    if (this.host.hasEnded || this.worker.access.process[PROCESS.stopping] !== 0)
+      return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',
       'CLIENT KILL or a limit has closed the connection. A command that was under way may have run',

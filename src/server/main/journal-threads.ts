@@ -4,7 +4,7 @@ import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { errnoText } from '../../env/files.ts';
+import { errnoText, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { newThread } from '../../env/new-thread.ts';
 import type { JournalReport } from '../../storage/journal/committer.ts';
@@ -46,6 +46,7 @@ export class JournalThreads {
   constructor(deps: JournalThreadsDeps) {
     this.deps = deps;
     this.control = new JournalControl(deps.memory.journal);
+    deps.host.afterThreads(() => this.control.closeFiles(systemFiles));
   }
 
   /** Starts the journal thread. */
@@ -84,7 +85,12 @@ export class JournalThreads {
     // Other threads may close the files that this one has opened.
     const thread = newThread(file, { workerData, name, trackUnmanagedFds: false, resourceLimits });
     this.deps.supervisor.watchJournal(thread, title);
-    this.deps.host.atExit(() => void thread.terminate());
+    const ended = new Promise((resolve) => thread.once('exit', resolve));
+    this.deps.host.atExit(() => {
+      // In Bun the promise of `terminate` stays pending if the thread has ended before.
+      void thread.terminate();
+      return ended;
+    });
     return thread;
   }
 

@@ -38,9 +38,7 @@ export class BackgroundThread {
   constructor(host: Host, log: Log) {
     this.host = host;
     this.log = log;
-    host.atExit(() => {
-      for (const pool of this.pools) void pool.close();
-    });
+    host.atExit(() => Promise.all(Array.from(this.pools, (pool) => pool.close())));
   }
 
   /**

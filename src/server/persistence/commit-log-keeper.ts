@@ -49,11 +49,7 @@ export class CommitLogKeeper {
   constructor(deps: CommitLogDeps) {
     this.deps = deps;
     this.control = new JournalControl(deps.memory);
-    // Other threads may still run, and the program around an embedded server would get the number for a file of its
-    // own.
-    deps.host.atExit(() => {
-      if (this.control.dropCommitLog() && this.file?.state !== 'syncing') this.close();
-    });
+    deps.host.afterThreads(() => this.close());
   }
 
   /** Called periodically. */

@@ -8,6 +8,7 @@ import type { Host } from '../../env/host.ts';
 import { wantsHugePages } from '../../env/huge-pages.ts';
 import { pageDiscarder, preferHugePages } from '../../env/page-advice.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
 
 /** Less data than this fits into the processor's cache of addresses with small pages, too. */
 const MIN_HUGE_BYTES = 4 * 2 ** 20;
@@ -34,6 +35,7 @@ export class FreePages {
     this.access = access;
     this.settings = settings;
     this.host = host;
+    host.afterThreads(() => this.returnAll());
   }
 
   /**
@@ -71,6 +73,17 @@ export class FreePages {
     this.hasAskedForHugePages = true;
     if (!wantsHugePages()) return;
     for (const { u8 } of this.access.pools) for (const segment of u8) preferHugePages(segment);
+  }
+
+  /**
+   * Returns the pages of a server that has ended, also those with data. Otherwise they would stay until each thread
+   * that knows them has collected its garbage, which an idle one never does.
+   */
+  private returnAll(): void {
+    const { access } = this;
+    // Only this state keeps attached threads from reading.
+    if ((access.stateBits() & STATE.shuttingDown) === 0) return;
+    for (const { u8 } of access.pools) for (const segment of u8) pageDiscarder()?.(segment);
   }
 
   private schedule(): void {

@@ -132,6 +132,14 @@ export class JournalControl {
     return closed;
   }
 
+  /** Closes the files as they are, when the server has ended and no other thread is left that could use them. */
+  closeFiles(files: Files): void {
+    for (const { i32, fd } of this.words) {
+      if (i32[fd] >= 0) closeQuietly(files, i32[fd]);
+      i32[fd] = -1;
+    }
+  }
+
   /**
    * Switches all journals to new files, from their heads on. The caller has all latches.
    *
@@ -246,14 +254,6 @@ export class JournalControl {
   /** True if the journals were synced and closed since they had a commit log. */
   get isCommitLogObsolete(): boolean {
     return Atomics.load(this.i32, GLOBAL.commitLog) < 0;
-  }
-
-  /**
-   * Takes the commit log from later group commits. Returns false if one is running, which may still use its descriptor.
-   */
-  dropCommitLog(): boolean {
-    Atomics.store(this.i32, GLOBAL.commitLog, 0);
-    return Atomics.load(this.i32, GLOBAL.round) === 0;
   }
 
   /** True if there is no commit log, and a group commit could have used one. */

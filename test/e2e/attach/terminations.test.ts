@@ -91,7 +91,7 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
   if (TERMINATIONS >= 1000) expect(server.attachedThreads.deathsInReads).toBeGreaterThan(TERMINATIONS / 50);
   expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
   expect(db.call('CLIENT', 'LIST')).not.toContain('name=thread-');
-  const { shared } = server['worker'].start;
+  const { shared } = server['running'].start;
   await server.close();
   for (const { arena } of shared.shards) checkMemory(arena);
 

@@ -4,7 +4,7 @@
  * the other runtimes.
  */
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -32,6 +32,8 @@ const skein = join(home, 'node_modules/skein-server/bin/skein.js');
 beforeAll(async () => {
   await installPackage(home);
   cpSync(join(import.meta.dirname, 'programs'), home, { recursive: true });
+  for (const name of ['ioredis', 'redis-errors'])
+    symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(home, 'node_modules', name));
   writeFileSync(join(home, 'package.json'), '{}');
   mkdirSync(bundles);
 }, 240_000);
@@ -131,11 +133,24 @@ describeWith([NEXT], 'Next.js', () => {
   });
 });
 
-test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async (name) => {
-  const modules = join(import.meta.dirname, 'node_modules');
-  const config = { testEnvironment: join(modules, `jest-environment-${name}`), testRegex: '\\.jest\\.cjs$' };
+const OWN_MODULES = join(import.meta.dirname, 'node_modules');
+
+function runJest(flags: string[], config: object): ReturnType<typeof run> {
   const args = ['--config', JSON.stringify(config), '--watchman=false', '--cacheDirectory', join(root, 'jest')];
-  const { failed, output } = await run(NODE, [join(modules, 'jest/bin/jest.js'), ...args]);
+  return run(NODE, [...flags, join(OWN_MODULES, 'jest/bin/jest.js'), '--runInBand', ...args]);
+}
+
+test('under Jest with ES modules, the servers of finished files are freed', async () => {
+  for (let i = 0; i < 5; i++) cpSync(join(home, 'kept-servers.mjs'), join(home, `${i}.kept.mjs`));
+  const config = { testRegex: '\\.kept\\.mjs$', transform: {}, reporters: ['default', './servers-reporter.cjs'] };
+  const { failed, output } = await runJest(['--experimental-vm-modules', '--expose-gc'], config);
+  expect(failed, output).toBe(false);
+  expect(output).toMatch(/^0 of \d{3,} buffers are left/m);
+});
+
+test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async (name) => {
+  const config = { testEnvironment: join(OWN_MODULES, `jest-environment-${name}`), testRegex: '\\.jest\\.cjs$' };
+  const { failed, output } = await runJest([], config);
   expect(failed, output).toBe(false);
   expect(output).toContain('3 passed');
 });

@@ -1,6 +1,11 @@
 /** Checks what embedded servers leave behind in the host process. Each test runs in its own process. */
 import { spawnSync } from 'node:child_process';
-import { expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { pageDiscarder } from '../../../src/env/page-advice.ts';
+import type { Leftovers, Scenario } from './closing-program.ts';
 
 const PRELUDE = `
   import { readdirSync } from 'node:fs';
@@ -12,9 +17,10 @@ const PRELUDE = `
     const server = await createServer();
     const client = net.connect(server.port, '127.0.0.1', () => client.write(line + '\\r\\n'));
     const reply = await new Promise((resolve) => client.once('data', resolve));
+    const memory = new WeakRef(server.acceptor.memory.shared.shards[0].arena.pool.segments[0]);
     client.destroy();
     await server.close();
-    return { server, reply: String(reply) };
+    return { memory, reply: String(reply) };
   }
   const print = (result) => console.log(JSON.stringify(result));
 `;
@@ -35,8 +41,8 @@ test.runIf(process.platform === 'linux')('closed servers leave nothing behind', 
     `const memories = [];
     async function countAfter(servers) {
       for (let i = 0; i < servers; i++) {
-        const { server } = await serve('EVAL "return redis.call([[SET]], [[k]], 1)" 0');
-        memories.push(new WeakRef(server.acceptor.memory.shared.shards[0].arena.pool.segments[0]));
+        const { memory } = await serve('EVAL "return redis.call([[SET]], [[k]], 1)" 0');
+        memories.push(memory);
       }
       for (let i = 0; i < 3; i++) await gc({ type: 'major', execution: 'async' });
       const { rss, heapUsed } = process.memoryUsage();
@@ -50,11 +56,36 @@ test.runIf(process.platform === 'linux')('closed servers leave nothing behind', 
     print([await countAfter(100), await countAfter(200)]);`,
   );
   expect(late.held).toEqual(early.held);
-  // Per-thread caches may still refer to the last server.
-  expect(late.memories).toBeLessThanOrEqual(2);
+  expect(late.memories).toBe(0);
   // 200 leaked servers would take 50 MB of heap and 400 MB in total.
   expect(late.heapUsed - early.heapUsed).toBeLessThan(3e6);
   expect(late.rss - early.rss).toBeLessThan(40e6);
+});
+
+describe.runIf(process.platform === 'linux')('while the program holds all that it has got from a server', () => {
+  const DIR = 'a new directory';
+  const PANIC = { lastCommand: ['DEBUG', 'PANIC'] };
+
+  test.each<[string, Scenario]>([
+    ['that has run all commands', { options: { clock: 'fake-timers' }, runsAllCommands: true }],
+    ['with a journal', { options: { dir: DIR, appendfsync: 'always', shards: 2 } }],
+    ['with its own thread', { options: { ownThread: true } }],
+    ['with both', { options: { dir: DIR, ownThread: true } }],
+    ['that a client has shut down', { options: { dir: DIR }, lastCommand: ['SHUTDOWN'] }],
+    ['that has failed', { options: { dir: DIR, 'enable-debug-command': 'yes' }, ...PANIC }],
+  ])('%s, no file, thread or memory is left', (_, scenario) => {
+    const dir = mkdtempSync(join(tmpdir(), 'skein-closed-'));
+    onTestFinished(() => rmSync(dir, { recursive: true }));
+    const program = [join(import.meta.dirname, 'closing-program.ts'), JSON.stringify(scenario).replace(DIR, dir)];
+    const { stdout, stderr } = spawnSync(process.execPath, ['--no-warnings', ...program], { encoding: 'utf8' });
+    expect(stderr).toBe('');
+    const { heldBytes, returnedBytes, ...left }: Leftovers = JSON.parse(stdout);
+    expect(left).toEqual({ files: [], threads: 0, codes: Array(4).fill('SKEIN_SERVER_CLOSED') });
+    // The clock stays, and the rings of an attached thread. The server had 64 MiB of data.
+    expect(heldBytes).toBeLessThan(2 ** 20);
+    if (pageDiscarder() !== null && scenario.lastCommand !== PANIC.lastCommand)
+      expect(returnedBytes).toBeGreaterThan(48 * 2 ** 20);
+  });
 });
 
 test('a script that runs out of memory leaves the V8 flags unchanged', () => {

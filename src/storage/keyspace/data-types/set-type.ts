@@ -1,5 +1,6 @@
 /** Sets as a DataType. */
 
+import { reused } from '../../../env/module-state.ts';
 import { SET_ENCODING, SetCursor, Sets } from '../../types/sets/set-value.ts';
 import type { CopyBuilder, DataType } from '../data-type.ts';
 import { TYPE_SET } from '../entry.ts';
@@ -48,7 +49,7 @@ function memberCopier({ values: { sets } }: Keyspace): CopyBuilder {
   };
 }
 
-const members = new SetCursor();
+const members = reused(new SetCursor());
 
 function addSet(digest: Buffer, ks: Keyspace, h: number): void {
   for (let more = members.open(ks.values.sets, ks.structure(h), ks.encodingOf(h)); more; more = members.next())

@@ -7,6 +7,7 @@
  *
  * A client can write any bytes with SET: all functions check the value and report damage.
  */
+import { reused } from '../../../env/module-state.ts';
 import { HEADER_BYTES, type HeightHistogram, REGISTERS } from './hyper-log-log.ts';
 
 const LONG_ZERO = 0x40;
@@ -74,7 +75,7 @@ export class RunWalk {
   }
 }
 
-const walk = new RunWalk();
+const walk = reused(new RunWalk());
 
 /**
  * Raises `heights` to the registers of the value buf[start, end), where these are higher. Returns false if the value is

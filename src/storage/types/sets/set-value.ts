@@ -20,6 +20,7 @@ import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
+import { reused } from '../../../env/module-state.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { IntSet, MAX_INT_SET_ENTRIES } from '../encodings/int-set.ts';
 import type { SizeLimits } from '../size-limits.ts';
@@ -540,4 +541,4 @@ export class SetCursor {
   }
 }
 
-const ownCursor = new SetCursor();
+const ownCursor = reused(new SetCursor());

@@ -147,7 +147,7 @@ test('a change that is not durable yet is left to the server, and other keys are
   const { server, db, read } = await start({ dir, appendonly: true, appendfsync: 'always' });
   // One of two other keys may share its place in the change table with the key.
   await db.async.mset({ other: 'kept', another: 'kept' });
-  const worker = server['worker'];
+  const worker = server['running'];
   const [journal] = worker.durability.journals;
   let value = 0;
   // The journal's thread may sync at any moment, so this is repeated until it has been too late.

@@ -22,7 +22,7 @@ async function start(options: ServerOptions = {}) {
   const server = await startInThisThread(options);
   onTestFinished(() => server.close());
   const { db } = server;
-  const dispatch = vi.spyOn(server['worker'].dispatcher, 'dispatch');
+  const dispatch = vi.spyOn(server['running'].dispatcher, 'dispatch');
   await waitUntil('most calls take the short way', () => {
     dispatch.mockClear();
     for (let i = 0; i < CALLS; i++) db.rpush('warm', i);
@@ -111,7 +111,7 @@ test('a replica hears of a key that a read has found expired', async () => {
   db.set('key', 'text', { px: 600_000 });
   await waitUntil('the replica has the key', () => replica.db.dbsize() === 1);
   await server.clock.advance(600_001);
-  const publish = vi.spyOn(server['worker'].dispatcher, 'publish');
+  const publish = vi.spyOn(server['running'].dispatcher, 'publish');
   expect([db.strlen('key'), publish.mock.calls.length > 0]).toEqual([0, true]);
   await waitUntil('the replica has lost the key', () => replica.db.dbsize() === 0);
 });
@@ -126,7 +126,7 @@ test('fields whose names look alike keep them', async () => {
 
 test('a slow batch of a client makes the server time every call, but not for ever', async () => {
   const { server, db } = await start();
-  const { timing } = server['worker'];
+  const { timing } = server['running'];
   timing.openSegment(0, server['embeddedHost'].clock.uptimeMs() - 1000);
   timing.closeSegment(2, -1, new Args(), { addr: '', name: '' });
   expect(timing['timesAll']).toBe(true);
@@ -142,7 +142,7 @@ test('a monitor and a subscriber of events miss no call', async () => {
   pushAll();
   for (const key of KEYS) expect(String(await monitor.nextReply())).toContain(`"${key}"`);
   monitor.close();
-  await waitUntil('it has left', () => !server['worker'].pushes.log.anyMonitor);
+  await waitUntil('it has left', () => !server['running'].pushes.log.anyMonitor);
   await db.async.call('CONFIG', 'SET', 'notify-keyspace-events', 'El');
   const events = (await db.async.subscribe('__keyevent@0__:rpush'))[Symbol.asyncIterator]();
   pushAll();

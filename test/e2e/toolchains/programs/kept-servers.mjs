@@ -1,0 +1,27 @@
+/**
+ * A test file for Jest with ES modules, of which several copies run in one process. Jest may keep the modules of a
+ * finished file, and this one makes sure of it. servers-reporter.cjs counts the memory that is left.
+ */
+import { runInThisContext } from 'node:vm';
+import { createServer } from 'skein-server';
+import Redis from 'skein-server/ioredis-mock';
+
+const outside = runInThisContext('globalThis');
+outside.kept ??= [];
+outside.memories ??= [];
+globalThis.SharedArrayBuffer = new Proxy(SharedArrayBuffer, {
+  construct(Memory, args) {
+    const memory = new Memory(...args);
+    outside.memories.push(new WeakRef(memory));
+    return memory;
+  },
+});
+
+test('a server that is closed, and a mock that is not', async () => {
+  const [server, mock] = [await createServer(), new Redis()];
+  outside.kept.push(server, server.db, mock);
+  server.db.sadd('set', ['a', 'b']);
+  expect(server.db.smembers('set')).toHaveLength(2);
+  expect(await mock.multi().xadd('stream', '1-1', 'a', 'b').xinfo('STREAM', 'stream').exec()).toHaveLength(2);
+  await server.close();
+}, 180_000);
