@@ -21,12 +21,11 @@
  * Invariant 5: a pending waitAsync does not keep the thread alive: the owner needs another ref'd handle.
  */
 
-import timers from 'node:timers';
 import { fenceAfterWrite } from './memory-order.ts';
+import { realTimer } from './real-timers.ts';
 
-// The program around an embedded server may replace these functions later, for its tests. And jsdom hides the global
-// ones.
-const { setImmediate, clearImmediate } = timers;
+const setImmediate = realTimer('setImmediate');
+const clearImmediate = realTimer('clearImmediate');
 
 export const DOORBELL_WORDS = 16;
 

@@ -19,6 +19,12 @@ import { SharedClock } from './shared-clock.ts';
 /** What an empty server uses; it takes only address space. */
 const WEIGHT_BYTES = 4 * 2 ** 20;
 
+/**
+ * After this many steps, such as replies, a prompt server waits for the event loop. Otherwise a loop of awaited
+ * commands would keep out the timer that it waits for.
+ */
+const MAX_PROMPT_STEPS = 10_000;
+
 /** Thrown by `exit` to leave the functions that are running. */
 const ENDED = new ServerEndedError('the server has ended');
 
@@ -44,7 +50,13 @@ export class EmbeddedHost implements Host {
   readonly clock: SharedClock;
   readonly nowMicros: () => number;
   letsProcessEnd = false;
+  /**
+   * Makes `soon` run its function in this iteration of the event loop. A test gives a mock no more than that: it awaits
+   * one `setImmediate`, and so does `advanceTimersByTimeAsync` after each timer. Other servers must let the loop turn.
+   */
+  isPrompt = false;
   hasEnded = false;
+  private promptSteps = 0;
   private readonly settle: (failure: unknown) => void;
   private readonly onLine: (line: string) => void;
   private readonly waiting = new Set<Waiting>();
@@ -83,7 +95,10 @@ export class EmbeddedHost implements Host {
   // ---- the event loop
 
   readonly soon = (run: () => void): void => {
-    setImmediate(this.enter, run);
+    if (!this.isPrompt || this.promptSteps === MAX_PROMPT_STEPS) return void setImmediate(this.enter, run);
+    if (this.promptSteps++ === 0) setImmediate(() => (this.promptSteps = 0));
+    // No library of fake timers replaces promises.
+    void Promise.resolve(run).then(this.enter);
   };
 
   readonly after = (ms: number, run: () => void): Timer => {

@@ -78,6 +78,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
   const loaded = settingsOf(settings.port === false ? { ...settings, port: 0 } : settings);
   const host = new EmbeddedHost(log, own.clock);
   host.letsProcessEnd = own.letsProcessEnd === true;
+  host.isPrompt = follows;
   const worker = new LocalWorker(host);
   try {
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);

@@ -68,18 +68,30 @@ export class ProgramClock implements ServerClock {
   }
 
   private readFakeTimers(): void {
-    const { now } = Date;
-    if (now !== this.builtInNow && now !== this.fakeNow) {
-      if (isBuiltIn(now)) this.builtInNow = now;
-      else this.fakeNow = now;
-    }
-    // A mock without an implementation returns nothing.
-    const readingMs = now === this.builtInNow ? Number.NaN : Math.floor(Date.now());
+    const readingMs = this.readFakeDate();
     const fakeMs = Number.isFinite(readingMs) ? readingMs : null;
     if (fakeMs === this.fakeMs) return;
     this.fakeMs = fakeMs;
     // The way back from a fake date to the real one is not time that has passed.
     this.publish(fakeMs !== null);
+  }
+
+  /** Returns no number if `Date.now` is the real one, or a mock that has no time to give. */
+  private readFakeDate(): number {
+    // Under `jest.spyOn(global, 'Date')` there is no `now`.
+    const now = globalThis.Date?.now;
+    if (now === this.builtInNow || typeof now !== 'function') return Number.NaN;
+    if (now !== this.fakeNow && isBuiltIn(now)) {
+      this.builtInNow = now;
+      return Number.NaN;
+    }
+    this.fakeNow = now;
+    try {
+      return Math.floor(Date.now());
+    } catch {
+      // The test wants its own code to fail for reading the date. The server has the system's time then.
+      return Number.NaN;
+    }
   }
 
   private get baseMs(): number {

@@ -1,13 +1,15 @@
-/**
- * Pauses between the steps of work. The timers are taken from Node.js once, when this module is loaded: the program
- * around an embedded server may replace them later, for its tests.
- */
-import { setImmediate, setTimeout } from 'node:timers/promises';
+/** Pauses between the steps of work. They take real time, whatever a test has done to the timers. */
+import { setImmediate, setTimeout } from './real-time.ts';
 
 /** Resolves after some milliseconds. */
-export const pause = setTimeout;
+export function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
 /** Resolves in the next iteration of the event loop. */
-export const nextIteration = setImmediate;
+export function nextIteration(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
 
 const neverChanged = new Int32Array(new SharedArrayBuffer(4));
 

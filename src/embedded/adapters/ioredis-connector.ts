@@ -3,7 +3,7 @@
  * ioredis.
  */
 import type { Duplex } from 'node:stream';
-import { clearTimeout, setImmediate, setTimeout } from '../../env/real-time.ts';
+import { clearTimeout, setTimeout } from '../../env/real-time.ts';
 import type { IoredisOptions, SkeinServer } from '../program-api.ts';
 
 /** The options of a client, as far as a connector needs them. */
@@ -66,12 +66,14 @@ function asConnectingSocket(stream: Duplex): Duplex {
   const same = (): Duplex => stream;
   const methods = { setNoDelay: same, setKeepAlive: same, setTimeout: same, ref: same, unref: same };
   const socket = Object.assign(stream, methods, { connecting: true });
-  setImmediate(() => {
+  const connect = (): void => {
     socket.connecting = false;
     if (!socket.writable) return;
     // A client with the option `tls` waits for the second event.
     socket.emit('connect');
     socket.emit('secureConnect');
-  });
+  };
+  // ioredis adds all its listeners in one piece.
+  socket.once('newListener', () => void Promise.resolve().then(connect));
   return socket;
 }

@@ -77,8 +77,9 @@ export class RedisMock extends Redis {
       // A duplicate must not put the data back.
       data: undefined,
       notifyKeyspaceEvents: undefined,
-      // ioredis-mock is connected from the start, and lets everybody in.
-      enableOfflineQueue: true,
+      // For this ioredis 5 reads its version from a file, which takes several iterations of the event loop.
+      disableClientInfo: true,
+      // ioredis-mock lets everybody in.
       username: undefined,
       password: undefined,
       // There is no round trip to save, and it would wait for timers that tests replace.
@@ -108,6 +109,11 @@ export class RedisMock extends Redis {
   override sendCommand(command: Command, stream?: unknown): unknown {
     const name = command.name.toLowerCase();
     if (this.status === 'connect' && !stream && HANDSHAKE.has(name)) return super.sendCommand(command);
+    // As in ioredis-mock, a client counts as connected while it connects. Its commands then wait in `order`.
+    if (!this.options.enableOfflineQueue && !this.connected) {
+      command.reject(new Error("Stream isn't writeable and enableOfflineQueue options is false"));
+      return command.promise;
+    }
     // The command rejects if the client cannot connect.
     if (this.status === 'wait') this.connect().catch(() => {});
     if (name === 'quit' && !stream) this.isClosing = isOpen(this.status);
@@ -131,7 +137,7 @@ export class RedisMock extends Redis {
   }
 
   get connected(): boolean {
-    return !['wait', 'close', 'end'].includes(this.status);
+    return (isOpen(this.status) || (this.status as string) === 'monitoring') && !this.isClosing;
   }
 
   duplicate(override?: MockOptions): RedisMock {

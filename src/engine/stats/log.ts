@@ -1,5 +1,6 @@
 /** The server log: pid, role, time, level and text, in the format of Redis or in one of Valkey's. */
 import type { SettingsStore } from '../../config/settings-store.ts';
+import { RealDate } from '../../env/real-time.ts';
 import { hidesUserData, REDACTED, shownText } from './user-data.ts';
 
 export type LogLevel = 'debug' | 'verbose' | 'notice' | 'warning';
@@ -16,16 +17,16 @@ function two(n: number): string {
 
 /** Formats a time as local time, such as '07 Mar 2026 08:15:02.042'. */
 function legacyTime(unixMs: number): string {
-  const d = new Date(unixMs);
+  const d = new RealDate(unixMs);
   const day = `${two(d.getDate())} ${MONTHS[d.getMonth()]} ${d.getFullYear()}`;
   return `${day} ${two(d.getHours())}:${two(d.getMinutes())}:${two(d.getSeconds())}.${String(d.getMilliseconds()).padStart(3, '0')}`;
 }
 
 /** Formats a time as local time with its zone, such as '2026-03-07T08:15:02.042+01:00'. */
 function isoTime(unixMs: number): string {
-  const ahead = -new Date(unixMs).getTimezoneOffset();
+  const ahead = -new RealDate(unixMs).getTimezoneOffset();
   const zone = `${ahead < 0 ? '-' : '+'}${two(Math.floor(Math.abs(ahead) / 60))}:${two(Math.abs(ahead) % 60)}`;
-  return new Date(unixMs + ahead * MS_PER_MINUTE).toISOString().replace('Z', zone);
+  return new RealDate(unixMs + ahead * MS_PER_MINUTE).toISOString().replace('Z', zone);
 }
 
 /** Formats log lines as the settings say at that moment, and passes on those at or above `loglevel`. */

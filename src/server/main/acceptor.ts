@@ -321,10 +321,13 @@ export class Acceptor {
     const conflict = usageConflict(settings);
     if (conflict !== null) startup.fatal(`Settings maxmemory-policy and memory-rule: ${conflict}`);
     access.setState(STATE.loading, true);
-    const staticReader = process.env['SKEIN_READER'] !== 'data' && (await readerWorks());
-    if (!staticReader) log.line('notice', 'Connections are read through plain data events');
+    // The trial opens a port and waits for the event loop. A server without a port, such as a mock, must do neither.
+    const listens = listenersOf(settings).length > 0;
+    const staticReader = listens ? process.env['SKEIN_READER'] !== 'data' && (await readerWorks()) : null;
+    if (staticReader === false) log.line('notice', 'Connections are read through plain data events');
     // A socket with `data` events may hold bytes that it has read.
-    this.router.canMove = staticReader && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
+    this.router.canMove =
+      staticReader === true && this.sockets.way === 'transfer' && this.firstWorkers[0].isLocal !== true;
     const usesUring = (this.usesUring = startup.choosesUring());
     if (usesUring) startup.probeOpenSsl();
     await this.listen();
@@ -454,7 +457,7 @@ export class Acceptor {
     log.line('warning', `maxclients has been reduced to ${max}: ${allowed}`);
   }
 
-  private async startThreads(staticReader: boolean, usesUring: boolean): Promise<void> {
+  private async startThreads(staticReader: boolean | null, usesUring: boolean): Promise<void> {
     const { memory, threads } = this;
     const identity: Identity = {
       pid: process.pid,

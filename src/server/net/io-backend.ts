@@ -33,10 +33,10 @@ export function mayHaveUring(): boolean {
  */
 export function createTransport(
   host: Host,
-  { usesUring, staticReader }: { usesUring: boolean; staticReader: boolean },
+  { usesUring, staticReader }: { usesUring: boolean; staticReader: boolean | null },
   warn: (text: string) => void,
 ): Transport {
-  if (!staticReader) fallbacksInUse.add('data-events');
+  if (staticReader === false) fallbacksInUse.add('data-events');
   const ofNode = new NodeTransport(host, staticReader ? ReadBuffer.get() : null);
   try {
     return usesUring ? new UringTransport(host, ofNode) : ofNode;

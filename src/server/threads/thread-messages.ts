@@ -78,8 +78,8 @@ export interface ThreadStart {
   saves: SharedArrayBuffer;
   replication: ReplicationMemory;
   rings: Rings;
-  /** True if sockets read into a static buffer, false if they use `data` events. */
-  staticReader: boolean;
+  /** True if sockets read into a static buffer. Otherwise they use `data` events; null if the start has no port. */
+  staticReader: boolean | null;
   /** True if the workers should use io_uring (the setting io-backend). */
   usesUring: boolean;
   /** True if open connections can move between workers. */

@@ -108,6 +108,24 @@ test('the drop-in for ioredis-mock lets Jest end, after a blocking command and w
   expect(status, stderr).toBe(0);
 });
 
+test('fake timers that are there before the package loads stop nothing, and the server sets none', () => {
+  writeFileSync(
+    join(home, 'vitest/early.test.mjs'),
+    `import { once } from 'node:events';
+     import { expect, test, vi } from 'vitest';
+     test('early', { timeout: 120_000 }, async () => {
+       vi.useFakeTimers();
+       const server = await (await import('skein-server')).createServer({ dir: 'early-data' });
+       const stream = server.connect().resume();
+       await Promise.all([once(stream, 'close'), server.db.async.call('CLIENT', 'KILL', 'TYPE', 'normal')]);
+       await server.close();
+       expect(vi.getTimerCount()).toBe(0);
+     });`,
+  );
+  const { status, stdout, stderr } = run(...RUNNERS.vitest(join(home, 'vitest'), 'early.test.mjs'));
+  expect(status, stdout + stderr).toBe(0);
+});
+
 test('the types of the package are complete', () => {
   writeFileSync(
     join(home, 'typed.mts'),

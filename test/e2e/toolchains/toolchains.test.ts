@@ -4,7 +4,7 @@
  * the other runtimes.
  */
 import { execFile, spawn } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
@@ -32,8 +32,6 @@ const skein = join(home, 'node_modules/skein-server/bin/skein.js');
 beforeAll(async () => {
   await installPackage(home);
   cpSync(join(import.meta.dirname, 'programs'), home, { recursive: true });
-  for (const name of ['ioredis', 'redis-errors'])
-    symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(home, 'node_modules', name));
   writeFileSync(join(home, 'package.json'), '{}');
   mkdirSync(bundles);
 }, 240_000);
@@ -136,7 +134,9 @@ describeWith([NEXT], 'Next.js', () => {
 const OWN_MODULES = join(import.meta.dirname, 'node_modules');
 
 function runJest(flags: string[], config: object): ReturnType<typeof run> {
-  const args = ['--config', JSON.stringify(config), '--watchman=false', '--cacheDirectory', join(root, 'jest')];
+  // Only the mock needs ioredis, so the other programs must not find it.
+  const text = JSON.stringify({ ...config, modulePaths: [join(PROJECT_DIRECTORY, 'node_modules')] });
+  const args = ['--config', text, '--watchman=false', '--cacheDirectory', join(root, 'jest')];
   return run(NODE, [...flags, join(OWN_MODULES, 'jest/bin/jest.js'), '--runInBand', ...args]);
 }
 
@@ -152,7 +152,7 @@ test.each(['node', 'jsdom'])('Jest with the environment %s runs servers', async 
   const config = { testEnvironment: join(OWN_MODULES, `jest-environment-${name}`), testRegex: '\\.jest\\.cjs$' };
   const { failed, output } = await runJest([], config);
   expect(failed, output).toBe(false);
-  expect(output).toContain('3 passed');
+  expect(output).toContain('6 passed');
 });
 
 describeWith([BUN], 'Bun', () => {

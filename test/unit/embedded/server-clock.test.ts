@@ -1,6 +1,7 @@
 import { mock } from 'node:test';
+import { inspect } from 'node:util';
 import { Redis } from 'ioredis';
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ioredisOptions } from '../../../src/embedded/adapters/ioredis-connector.ts';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../src/embedded/program-api.ts';
@@ -130,6 +131,29 @@ test('without the option, fake timers do not move the clock', async () => {
   const nowMs = server.clock.now();
   vi.useRealTimers();
   expect(nowMs).toBeGreaterThan(YEAR_2001 + DAY_MS);
+});
+
+test('with the option, clients in the thread have their replies before the event loop turns', async () => {
+  await using server = await createServer({ clock: 'fake-timers' });
+  const client = new Redis({ ...ioredisOptions(server), retryStrategy: null });
+  await client.ping();
+  const work = async () => [await client.incr('n'), await server.db.async.incr('n'), await client.incr('n')];
+  expect(await Promise.race([work(), new Promise(setImmediate)])).toEqual([1, 2, 3]);
+});
+
+test('a stand-in for the class Date changes neither the log nor the dates of queries', async () => {
+  const lines: string[] = [];
+  await using server = await createServer({ 'enable-debug-command': 'yes', log: (line) => lines.push(line) });
+  await server.clock.freeze(YEAR_2001 + 9 * DAY_MS);
+  await server.db.async.call('FT.CREATE', 'index', 'SCHEMA', 'at', 'NUMERIC', 'SORTABLE');
+  server.db.hset('k', { at: YEAR_2001 / 1000 });
+  vi.stubGlobal('Date', class {});
+  onTestFinished(() => void vi.unstubAllGlobals());
+  await server.db.async.call('DEBUG', 'LOG', 'a line');
+  const rows = await server.db.async.call('FT.AGGREGATE', 'index', '*', 'APPLY', 'timefmt(@at)', 'AS', 'text');
+  vi.unstubAllGlobals();
+  expect(lines.at(-1)).toMatch(/Jan 2001 .*a line/);
+  expect(inspect(rows, { depth: null })).toContain('2001-01-01T00:00:00Z');
 });
 
 test('a second reader has the time of the writer, and keeps the old one during a write', () => {

@@ -2,6 +2,7 @@
  * The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts.
  */
 import { isUtf8 } from 'node:buffer';
+import { RealDate } from '../../../env/real-time.ts';
 import { distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
 import { asNumber, asText, ENTRY_BYTES, isList, type Value } from './row-values.ts';
@@ -41,7 +42,7 @@ function ofNumber(run: (n: number) => number): ExpressionFunction {
 }
 
 function dateOf(value: Value): Date | null {
-  const date = new Date(Math.floor(asNumber(value) ?? Number.NaN) * 1000);
+  const date = new RealDate(Math.floor(asNumber(value) ?? Number.NaN) * 1000);
   return Number.isNaN(date.getTime()) ? null : date;
 }
 
@@ -193,7 +194,7 @@ export const FUNCTIONS: ReadonlyMap<string, ExpressionFunction> = new Map(
     minute: roundedTo(60),
     hour: roundedTo(3600),
     day: roundedTo(86_400),
-    month: ofDate((date) => new Date(date.setUTCDate(1)).setUTCHours(0, 0, 0) / 1000),
+    month: ofDate((date) => new RealDate(date.setUTCDate(1)).setUTCHours(0, 0, 0) / 1000),
     year: ofDate((date) => date.getUTCFullYear()),
     monthofyear: ofDate((date) => date.getUTCMonth()),
     dayofyear: ofDate(dayOfYear),

@@ -2,6 +2,7 @@
  * Times as texts, with the directives of strftime and strptime in the C locale. Times are unix seconds, and texts are
  * in UTC.
  */
+import { RealDate } from '../../../env/real-time.ts';
 import { SearchError } from '../search-error.ts';
 
 export const ISO_FORMAT = '%FT%TZ';
@@ -21,7 +22,7 @@ const padded = (n: number, width = 2, filler = '0'): string => String(n).padStar
 
 /** Returns the days since January 1. */
 export function dayOfYear(date: Date): number {
-  return Math.floor((date.getTime() - new Date(date).setUTCMonth(0, 1)) / DAY_MS);
+  return Math.floor((date.getTime() - new RealDate(date).setUTCMonth(0, 1)) / DAY_MS);
 }
 
 const WRITERS: Readonly<Record<string, (date: Date) => string | number>> = {
@@ -89,7 +90,7 @@ export function parseTime(text: string, format: string): number | null {
     if (length < 0) return null;
     rest = rest.slice(length);
   }
-  const midnightMs = new Date(0).setUTCFullYear(found['Y'], found['m'] - 1, found['d']);
+  const midnightMs = new RealDate(0).setUTCFullYear(found['Y'], found['m'] - 1, found['d']);
   return midnightMs / 1000 + found['H'] * 3600 + found['M'] * 60 + found['S'];
 }
 

@@ -7,6 +7,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import { settingByName } from '../../../config/settings-table.ts';
 import type { Log } from '../../../engine/stats/log.ts';
 import type { Clock } from '../../../env/clock.ts';
+import { RealDate } from '../../../env/real-time.ts';
 import { readTlsMaterial, TLS_MATERIAL, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
@@ -72,7 +73,7 @@ export class TlsReload {
 
 function checkDates({ cert }: TlsMaterial, nowMs: number): void {
   const { validFrom, validTo } = new X509Certificate(cert!);
-  if (nowMs < Date.parse(validFrom) || nowMs > Date.parse(validTo))
+  if (nowMs < RealDate.parse(validFrom) || nowMs > RealDate.parse(validTo))
     throw new TlsSettingsError(`The new certificate is valid from ${validFrom} to ${validTo}`);
 }
 

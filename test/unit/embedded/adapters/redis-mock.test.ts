@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { createRequire } from 'node:module';
+import { setImmediate as oneIteration } from 'node:timers/promises';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import SkeinMock, { Cluster, ReplyError } from '../../../../src/embedded/exports/ioredis-mock.ts';
 
@@ -21,12 +22,30 @@ async function outcomeOf(Redis: Mock, scenario: Scenario): Promise<unknown> {
   } catch (error) {
     return `throws ${(error as Error).message}`;
   } finally {
+    vi.restoreAllMocks();
     vi.useRealTimers();
     for (const client of clients) client.disconnect();
   }
 }
 
 afterEach(() => void vi.useRealTimers());
+
+/** Returns the outcome of `work` if one iteration of the event loop is enough for it. */
+function afterOneIteration(work: Promise<unknown>): Promise<unknown> {
+  return Promise.race([work, oneIteration('too late')]);
+}
+
+/** Tests replace the date in all these ways. */
+const DATE_MOCKS: Record<string, () => unknown> = {
+  'Date without now': () => Object.assign(vi.spyOn(globalThis, 'Date'), { now: undefined }),
+  'Date.now that throws': () =>
+    vi.spyOn(Date, 'now').mockImplementation(() => {
+      throw new Error('Use the clock that is passed in');
+    }),
+  'Date.now without a result': () => vi.spyOn(Date, 'now').mockReturnValue(undefined as never),
+};
+
+const NOT_WRITEABLE = "Stream isn't writeable and enableOfflineQueue options is false";
 
 const SAME: Record<string, [Scenario, unknown]> = {
   'the option data': [
@@ -93,6 +112,62 @@ const SAME: Record<string, [Scenario, unknown]> = {
   'options of a real deployment': [
     (create) => create({ username: 'app', password: 'secret', tls: {}, enableOfflineQueue: false }).ping(),
     'PONG',
+  ],
+  'enableOfflineQueue: false refuses commands before connect() and after disconnect()': [
+    async (create) => {
+      const redis = create({ enableOfflineQueue: false, lazyConnect: true });
+      const write = (client = redis) => client.set('k', 'v').catch(({ message }) => message);
+      const duplicate = redis.duplicate();
+      const outcomes = [await write(), await write(duplicate), await create().get('k')];
+      await redis.connect();
+      outcomes.push(await write());
+      redis.disconnect();
+      return [...outcomes, redis.connected, await write()];
+    },
+    [NOT_WRITEABLE, NOT_WRITEABLE, null, 'OK', false, NOT_WRITEABLE],
+  ],
+  'awaited commands are done after one setImmediate, also the first ones of an address': [
+    (create) => {
+      const redis = create({ port: 7004 });
+      const work = async () => [await redis.set('k', 1), await redis.incr('k'), await redis.get('k')];
+      return afterOneIteration(work());
+    },
+    ['OK', 2, '2'],
+  ],
+  'so are transactions, scripts, messages, streams of keys and the end': [
+    (create) => {
+      const work = async () => {
+        const [redis, subscriber] = [create({ db: 2 }), create()];
+        await Promise.all([once(redis, 'ready'), subscriber.subscribe('news')]);
+        await redis.multi().set('k', 'v').exec();
+        const script = await redis.eval("return redis.call('GET', KEYS[1])", 1, 'k');
+        const [[, message]] = await Promise.all([once(subscriber, 'message'), create().publish('news', 'hello')]);
+        const keys = (await redis.scanStream().toArray()).flat();
+        await Promise.all([once(redis, 'end'), redis.quit()]);
+        return [script, message, keys];
+      };
+      return afterOneIteration(work());
+    },
+    ['v', 'hello', ['k']],
+  ],
+  'a poller runs under advanceTimersByTimeAsync': [
+    async (create) => {
+      vi.useFakeTimers();
+      const redis = create({ port: 7005 });
+      const seen: unknown[] = [];
+      const poll = async (): Promise<void> => {
+        await redis.set('lock', 'v', 'PX', 1500, 'NX');
+        seen.push([await redis.incr('rounds'), await redis.pttl('lock')]);
+      };
+      setInterval(poll, 1000);
+      await vi.advanceTimersByTimeAsync(3000);
+      return [...seen];
+    },
+    [
+      [1, 1500],
+      [2, 500],
+      [3, 1500],
+    ],
   ],
   'events and lazyConnect': [
     async (create) => {
@@ -237,6 +312,37 @@ describe('unlike ioredis-mock', () => {
     const [scenario, ...expected] = DIFFERENT[name];
     expect([await outcomeOf(SkeinMock, scenario), await outcomeOf(IoredisMock, scenario)]).toEqual(expected);
   });
+});
+
+test.each(Object.keys(DATE_MOCKS))('the server keeps its data and the time of the system under %s', async (name) => {
+  const scenario: Scenario = async (create) => {
+    const redis = create();
+    await redis.set('k', 'v', 'EX', 3600);
+    DATE_MOCKS[name]();
+    return [await redis.get('k'), (await redis.ttl('k')) > 3000, await create({ port: 7006 }).ping()];
+  };
+  expect(await outcomeOf(SkeinMock, scenario)).toEqual(['v', true, 'PONG']);
+});
+
+test('a loop of awaited commands lets the event loop turn', async () => {
+  const redis = new SkeinMock();
+  let hasTurned = false;
+  void oneIteration().then(() => (hasTurned = true));
+  let commands = 0;
+  for (; !hasTurned && commands < 50_000; commands++) await redis.ping();
+  redis.disconnect();
+  expect(hasTurned).toBe(true);
+});
+
+test('with enableOfflineQueue: false a client that has lost its connection refuses commands until it is back', async () => {
+  const redis = new SkeinMock({ enableOfflineQueue: false });
+  await redis.ping();
+  redis.disconnect(true);
+  await once(redis, 'reconnecting');
+  await expect(redis.get('k')).rejects.toThrow(NOT_WRITEABLE);
+  await once(redis, 'ready');
+  expect(await redis.ping()).toBe('PONG');
+  redis.disconnect();
 });
 
 test('every way to a client leads to the mock', async () => {
