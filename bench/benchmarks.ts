@@ -18,7 +18,7 @@ const WRITING: NamedRuns = {
     `${INSTALL} && node --expose-gc bench/server/library/library.ts`,
   ],
   'embedded-replica': [
-    'an HTTP service with an embedded replica, beside one that asks a server',
+    'an HTTP service with an embedded replica, beside one that asks a server or has a client-side cache',
     'node bench/server/library/embedded-replica.ts',
   ],
   tuning: ['what each setting changes', 'node bench/server/tuning-tables.ts'],

@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8, or
- * asks Redis 8.8 or Valkey 9.1 for each request.
+ * `npm run bench -- embedded-replica`: an HTTP service under autocannon. It reads an embedded replica of Redis 8.8 or
+ * the client-side cache of node-redis, or asks Redis 8.8 or Valkey 9.1 for each request.
  *
  *   --rounds 15    --seconds 0.3    --products 20000
  */
@@ -31,6 +31,8 @@ const SERVICES = [
   [`ioredis with ${REDIS}`, 'ioredis', redisCommand],
   [`ioredis with ${VALKEY}`, 'ioredis', valkeyCommand],
   [`ioredis with ${REDIS} and auto-pipelining`, 'pipelining', redisCommand],
+  [`node-redis with ${REDIS}, hot keys: all are in its cache`, 'full-cache', redisCommand],
+  [`node-redis with ${REDIS}, cold keys: most are not in its cache`, 'small-cache', redisCommand],
   [`embedded replica of ${REDIS}`, 'replica', redisCommand],
   ['a Map, without a server', 'heap', redisCommand],
 ] as const;
@@ -139,6 +141,9 @@ try {
   page.add('', `Medians of ${options.rounds} alternating runs. A request to a server crosses no network.`);
   page.add(
     'The service with a Map shares and keeps nothing. It shows the cost of HTTP alone, which no store can beat.',
+  );
+  page.add(
+    'Each request chooses its keys at random. With cold keys, the client-side cache of node-redis 6 has room for a tenth of the products.',
   );
   for (const load of LOADS) {
     const run = (service: Service, seconds: number) =>

@@ -2,12 +2,13 @@
  * The HTTP service of docs/guide/embedded-replica.md, with a choice of where its data comes from. It sends its port to
  * its parent.
  *
- *   node shop-service.ts <replica | ioredis | pipelining | heap> <URL of Redis> <path of the built package> <number of products>
+ *   node shop-service.ts <kind> <URL of Redis> <path of the built package> <number of products>
  */
 import http from 'node:http';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { Redis } from 'ioredis';
+import { createClient } from 'redis-6';
 import type { createServer } from '../../../src/embedded/embedded-server.ts';
 
 type Fields = Record<string, string>;
@@ -18,6 +19,8 @@ interface Store {
   /** Adds a like, and returns the product with it. */
   like(key: string): Promise<unknown>;
 }
+
+const KEYS_PER_PRODUCT = 3;
 
 const [kind, url, path, products] = process.argv.slice(2);
 
@@ -41,6 +44,24 @@ function client(): Store {
   };
 }
 
+/**
+ * Has node-redis keep the replies for `share` of the keys; the server tells it when one of them changes. It begins with
+ * a full cache, as a service that has run for a while.
+ */
+async function cachingClient(share: number): Promise<Store> {
+  const ids = Array.from({ length: Number(products) }, (_, id) => id);
+  const maxEntries = Math.ceil(share * KEYS_PER_PRODUCT * ids.length);
+  const redis = await createClient({ url, RESP: 3, clientSideCache: { maxEntries, recordStats: false } }).connect();
+  for (const id of ids)
+    await Promise.all([redis.hGetAll(`product:${id}`), redis.hGetAll(`user:${id}`), redis.get(`session:${id}`)]);
+  return {
+    get: (key) => redis.get(key),
+    hgetall: (key) => redis.hGetAll(key),
+    // The cache has the old product until the write is answered. In a transaction both commands share a round trip.
+    like: async (key) => (await redis.multi().hIncrBy(key, 'likes', 1).hGetAll(key).exec())[1],
+  };
+}
+
 /** Copies the data into a Map once, and never asks Redis again. It shows what the requests cost without a store. */
 async function heap(): Promise<Store> {
   const redis = new Redis(url);
@@ -56,7 +77,15 @@ async function heap(): Promise<Store> {
   };
 }
 
-const store = kind === 'replica' ? await embeddedReplica() : kind === 'heap' ? await heap() : client();
+const KINDS: Record<string, () => Store | Promise<Store>> = {
+  ioredis: client,
+  pipelining: client,
+  'full-cache': () => cachingClient(1),
+  'small-cache': () => cachingClient(1 / 30),
+  replica: embeddedReplica,
+  heap,
+};
+const store = await KINDS[kind]();
 
 /** The service chooses the id, because a load generator that builds each request anew would be the bottleneck. */
 async function answer(route: string | undefined): Promise<unknown> {
