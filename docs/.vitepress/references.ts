@@ -11,7 +11,7 @@ import { marksOf } from '../../src/tools/settings-doc.ts';
 import { anchorOf } from './links.ts';
 
 /** No title is also the name of a command, which would have the same anchor. */
-const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
+export const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   string: 'Strings',
   hash: 'Hashes',
   list: 'Lists',
@@ -35,11 +35,11 @@ const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
 };
 
 /** Escapes what Markdown would interpret, such as the stars of `O(N*M)`. Text between backticks stays code. */
-function escaped(text: string): string {
+export function escaped(text: string): string {
   return text.replace(/`[^`]*`|[\\*_[\]<>~&{}]/g, (found) => (found.length === 1 ? `\\${found}` : found));
 }
 
-const nameOf = (command: Command): string => command.fullName.replace('|', ' ').toUpperCase();
+export const nameOf = (command: Command): string => command.fullName.replace('|', ' ').toUpperCase();
 
 function argumentOf(argument: CommandDocArgument): Argument {
   return {

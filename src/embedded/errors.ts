@@ -19,6 +19,7 @@ const CODES = {
   SKEIN_SAVE_FAILED: Error,
   SKEIN_TOO_MANY_THREADS: RangeError,
   SKEIN_MUST_WAIT: Error,
+  SKEIN_CONFLICT: Error,
   SKEIN_CONNECTION_CLOSED: Error,
   SKEIN_MASTER_UNREACHABLE: Error,
   SKEIN_MASTER_DENIED: Error,
@@ -36,9 +37,30 @@ export type CodedError = Error & { code: string };
 
 export const ERROR_CODES = Object.keys(CODES) as ErrorCode[];
 
+/** The errors that were made here. Others are the program's, such as that of a getter or the reason of a signal. */
+const ownErrors = new WeakSet<object>();
+
+function own<E extends Error>(error: E): E {
+  ownErrors.add(error);
+  return error;
+}
+
+/**
+ * Returns an error of the package as a copy whose stack begins at the caller of `method`, which must be running. After
+ * an `await` these are the functions that await it. It is a copy because one error may end several calls. Anything else
+ * is returned as it is.
+ */
+export function atCaller(error: unknown, method: CallableFunction): unknown {
+  if (!ownErrors.has(error as object)) return error;
+  const { stack: _, ...properties } = Object.getOwnPropertyDescriptors(error as Error);
+  const copy = Object.defineProperties(new ((error as Error).constructor as ErrorConstructor)(), properties as never);
+  Error.captureStackTrace(copy, method);
+  return own(copy);
+}
+
 /** Returns a new error with this `code`, of the class that CODES names for it. */
 export function skeinError(code: ErrorCode, message: string, options?: ErrorOptions): CodedError {
-  return Object.assign(new CODES[code](message, options), { code });
+  return own(Object.assign(new CODES[code](message, options), { code }));
 }
 
 /**
@@ -46,7 +68,7 @@ export function skeinError(code: ErrorCode, message: string, options?: ErrorOpti
  * one, and otherwise ERR.
  */
 export function replyError(text: string): CodedError {
-  return Object.assign(new Error(text), { code: /^[A-Z][A-Z\d_]+(?= |$)/.exec(text)?.[0] ?? 'ERR' });
+  return own(Object.assign(new Error(text), { code: /^[A-Z][A-Z\d_]+(?= |$)/.exec(text)?.[0] ?? 'ERR' }));
 }
 
 /**

@@ -2,10 +2,11 @@
  * The parts of the site that are our own: the references, and the check of links. `npm run docs` builds the site
  * itself.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { dbReference } from '../../docs/.vitepress/db-reference.ts';
 import { anchorOf, deadLinks } from '../../docs/.vitepress/links.ts';
 import { REFERENCES } from '../../docs/.vitepress/references.ts';
 
@@ -27,6 +28,14 @@ test('the reference of settings has both defaults and the marks', () => {
 
 test.each(Object.keys(REFERENCES))('each entry of the reference of %s has an anchor of its own', (name) => {
   const anchors = [name, ...headings(REFERENCES[name]()).map(anchorOf)];
+  expect(anchors.filter((anchor, at) => anchors.indexOf(anchor) !== at)).toEqual([]);
+});
+
+test('the reference of db is up to date: node docs/.vitepress/db-reference.ts > docs/reference/db.md', () => {
+  const text = readFileSync(new URL('../../docs/reference/db.md', import.meta.url), 'utf8');
+  expect(text).toBe(dbReference());
+  expect(text).toContain('\nincr(key: Value): number\n');
+  const anchors = headings(text).map(anchorOf);
   expect(anchors.filter((anchor, at) => anchors.indexOf(anchor) !== at)).toEqual([]);
 });
 

@@ -60,12 +60,16 @@ async function measure(store: Store): Promise<Stats> {
 
 function goalLines(results: ReadonlyMap<string, Stats>): string[] {
   const { get, setToGet } = results.get('server.db')!;
+  const cached = results.get('lru-cache')!.get;
   const others = [...results].filter(([name]) => !/^(server\.db|lru-cache)/.test(name)).map(([, stats]) => stats.get);
   const goal = (text: string, ratio: number, max: number): string =>
     tableLine([text, ratio.toFixed(2), `at most ${max}`, ratio <= max ? 'met' : '**missed**']);
   return [
     tableHead(['goal', 'measured', 'aim', '']),
-    goal('GET, to that of lru-cache', get / results.get('lru-cache')!.get, 1.5),
+    goal('GET, to that of lru-cache', get / cached, 1.2),
+    ...[...results]
+      .filter(([name]) => name.includes('journal'))
+      .map(([, stats]) => goal('GET with a journal, to that of lru-cache', stats.get / cached, 1.2)),
     goal('GET, to the fastest of the others', get / Math.min(...others), 1),
     goal('SET without a journal, to GET', setToGet, 1.3),
   ];

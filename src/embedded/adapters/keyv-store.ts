@@ -4,7 +4,8 @@
  * An entry is the string `<namespace>::<key>`, as with @keyv/redis. Without a namespace it is `::<key>`, so that
  * `clear` never deletes a key that is not an entry.
  */
-import type { AsyncDb, Db, Reply, Value } from '../db/db-api.ts';
+import type { AsyncDb, Db } from '../db/db-api.ts';
+import type { Reply, Value } from '../db/values/value-types.ts';
 
 /** One command names at most this many keys, so that a list of any length can be given. */
 const KEYS_PER_COMMAND = 1000;
@@ -140,12 +141,12 @@ export class KeyvSkein {
 
   /** Each step is a reply to wait for, so that a long scan leaves the event loop its turns. */
   private async *scan(prefix: string): AsyncGenerator<string[]> {
-    const options = ['MATCH', `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`, 'COUNT', KEYS_PER_COMMAND, 'TYPE', 'string'];
+    const options = { match: `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`, count: KEYS_PER_COMMAND, type: 'string' };
     let cursor = '0';
     do {
-      const [next, names] = (await this.db.async.call(['SCAN', cursor, ...options])) as [string, string[]];
-      cursor = String(next);
-      yield names;
+      const page = await this.db.async.scan(cursor, options);
+      cursor = page.cursor;
+      yield page.keys;
     } while (cursor !== '0');
   }
 }

@@ -1,13 +1,14 @@
 /** The form of a database that returns promises: `db.async`. db-api.ts describes its methods. */
-import type { Command } from '../../engine/api/command.ts';
+import { atCaller } from '../errors.ts';
+import { type CallBatch, checkedResults } from './call-batch.ts';
 import type { CommandRunner } from './command-runner.ts';
-import { wordsOf } from './method-words.ts';
+import { type Call, methodCall, resultOf, wordsCall } from './method-call.ts';
+import { QueuedCommands } from './multi.ts';
 import { releaseRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import { Messages } from './subscription.ts';
-import { callWords, checkedResults, QueuedCommands } from './transaction.ts';
 import { addMethods } from './typed-methods.ts';
-import { addressed, ownRequest, requestOf, selected, type View } from './view.ts';
+import { describe, ownRequest, requestOf, selected, type View } from './view.ts';
 
 /** The class behind AsyncDb. `buffers`, `select` and `withSignal` return new objects that share the runner. */
 export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
@@ -19,8 +20,15 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     addMethods(
       PromiseDb,
       (signature) =>
-        async function (...given) {
-          return this.#run(wordsOf(signature, given), signature.command);
+        async function method(...given) {
+          let call: Call;
+          try {
+            call = methodCall(signature, given, this.#view.wantsBuffers);
+            return resultOf(call, await this.#run(call));
+          } catch (error) {
+            if (hasReply(error)) error.result = resultOf(call!, error.result);
+            throw atCaller(error, method);
+          }
         },
     );
     this.#view = view;
@@ -40,18 +48,26 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   }
 
   async call(...words: unknown[]): Promise<unknown> {
-    return this.#run(callWords(words));
+    try {
+      return await this.#run(wordsCall(words, this.#view.wantsBuffers));
+    } catch (error) {
+      throw atCaller(error, PromiseDb.prototype.call);
+    }
   }
 
   multi(): QueuedCommands {
-    return this.#transaction(this.#view.runner);
+    return this.#multi(this.#view.runner);
   }
 
-  async watch(keys: unknown, body: (transaction: QueuedCommands) => unknown): Promise<unknown> {
+  async watch(keys: unknown, body: (multi: QueuedCommands) => unknown): Promise<unknown> {
     const connection = this.#view.runner.lease(this.#view.db);
     try {
-      await connection.runAsync(ownRequest(this.#view, 'WATCH', keys), this.#signal);
-      return await body(this.#transaction(connection));
+      try {
+        await connection.runAsync(ownRequest(this.#view, 'WATCH', keys), this.#signal);
+      } catch (error) {
+        throw atCaller(error, PromiseDb.prototype.watch);
+      }
+      return await body(this.#multi(connection));
     } finally {
       connection.close();
     }
@@ -79,25 +95,43 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     } catch (error) {
       messages.close();
       this.#signal?.throwIfAborted();
-      throw error;
+      throw atCaller(error, this.#listen);
     }
     return messages;
   }
 
-  #run(words: unknown[], command?: Command): Promise<unknown> {
-    const request = requestOf(this.#view, words, command);
+  /** Returns the reply, or null if the call has nothing to run. */
+  #run(call: Call): Promise<unknown> | null {
+    if (call.words === null) return null;
+    const request = requestOf(this.#view, call);
     const result = this.#view.runner.runAsync(request, this.#signal);
     releaseRequest(request);
     return result;
   }
 
-  #transaction(runner: Pick<CommandRunner, 'runAsync'>): QueuedCommands {
-    return new QueuedCommands(async (request) =>
-      checkedResults(await runner.runAsync(addressed(request, this.#view), this.#signal)),
-    );
+  #multi(runner: Pick<CommandRunner, 'runAsync'>): QueuedCommands {
+    const exec = async (batch: CallBatch): Promise<unknown> => {
+      try {
+        return checkedResults(batch.resultsOf(await runner.runAsync(batch.finish(this.#view), this.#signal)));
+      } catch (error) {
+        if (hasReply(error)) error.result = batch.resultsOf(error.result);
+        throw atCaller(error, exec);
+      }
+    };
+    return new QueuedCommands(this.#view.wantsBuffers, exec);
+  }
+
+  protected describe(): string {
+    return describe('AsyncDb', this.#view);
   }
 
   protected async *iterate(scan: Scan): AsyncGenerator<unknown> {
     while (!scan.isDone) yield* scan.take(await this.call(scan.words));
   }
+}
+
+/** Returns true for the errors of an embedded replica whose write has run on the master. They have its reply. */
+function hasReply(error: unknown): error is { result: unknown } {
+  const { code } = Object(error);
+  return (code === 'SKEIN_REPLICA_BEHIND' || code === 'SKEIN_HISTORY_CHANGED') && 'result' in (error as object);
 }

@@ -47,6 +47,14 @@ export function mayWrite(command: Command): boolean {
   return command.isWrite || (command.isScript && (command.flagBits & FLAG.readonly) === 0);
 }
 
+/** Returns whether `transaction()` runs the command at once and watches its keys, queues it, or refuses it. */
+export function roleInTransaction(command: Command): 'read' | 'write' | null {
+  const { flagBits, spec, isScript, namesNoKeys, fullName } = command;
+  if (mayWrite(command) || /^s?publish$/.test(fullName)) return 'write';
+  // A script may read keys that it does not name.
+  return (flagBits & FLAG.readonly) !== 0 && spec.keys.length > 0 && !isScript && !namesNoKeys ? 'read' : null;
+}
+
 /** Returns true if the reply comes from another thread or server, also inside a transaction. */
 export function isAnsweredLater({ flagBits, fullName, spec, run }: Command): boolean {
   return run !== null ? spec.movesKeys === true : (flagBits & FLAG.admin) !== 0 && !ANSWERED_AT_ONCE.test(fullName);

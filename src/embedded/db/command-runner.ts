@@ -7,6 +7,9 @@ import type { Request } from './request.ts';
  *
  * Commands that change the state of a connection never arrive here, except WATCH, UNWATCH and whole transactions. `run`
  * gets no command that always waits (command-forms.ts). So all callers can share one connection.
+ *
+ * Several WATCH requests may precede a transaction, and UNWATCH follows if one of them has succeeded. If the watches
+ * are lost before that, the transaction must not run, even after a further WATCH: it gives null, or throws.
  */
 export interface CommandRunner {
   /** Runs the request now. If its reply would have to wait, throws `mustWait(…)` before anything has changed. */

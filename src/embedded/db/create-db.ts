@@ -1,25 +1,24 @@
 /** The synchronous form of a database, over any CommandRunner. db-api.ts describes its methods. */
 import { FLAG } from '../../engine/api/spec/spec.ts';
-import { skeinError } from '../errors.ts';
+import { atCaller, skeinError } from '../errors.ts';
 import { PromiseDb } from './async-db.ts';
-import { blocks, isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
+import { checkedResults } from './call-batch.ts';
+import { isAnsweredLater, mayWrite } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
 import type { Db } from './db-api.ts';
-import { wordsOf } from './method-words.ts';
-import { type Request, releaseRequest, takeRequest } from './request.ts';
+import { methodCall, wordsCall } from './method-call.ts';
+import { QueuedCommands } from './multi.ts';
+import { releaseRequest, takeRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import type { Signature } from './signature.ts';
-import { callWords, checkedResults, QueuedCommands } from './transaction.ts';
+import { runTransaction } from './transaction.ts';
 import { addMethods } from './typed-methods.ts';
-import { addressed, ownRequest, requestOf, selected, type View } from './view.ts';
+import { addressed, callNow, describe, ownRequest, runNow, selected, type View } from './view.ts';
 
-/** The runners that are inside `watch`. Any EXEC would end their watch. */
-const watching = new WeakSet<CommandRunner>();
-
-/** Returns database 0 of a runner, with strings as results. */
+/** Returns database 0 of a runner, with strings as results. A runner must have only one. */
 export function createDb(runner: CommandRunner): Db {
   addMethods(SyncDb, SyncDb.methodOf);
-  return new SyncDb({ runner, db: 0, wantsBuffers: false }) as unknown as Db;
+  return new SyncDb({ runner, scope: { inside: null }, db: 0, wantsBuffers: false }) as unknown as Db;
 }
 
 class SyncDb extends Scans<Generator<unknown>> {
@@ -33,30 +32,36 @@ class SyncDb extends Scans<Generator<unknown>> {
   }
 
   static methodOf(signature: Signature): (this: SyncDb, ...given: unknown[]) => unknown {
-    const { command, parts, parameters } = signature;
     const general = function (this: SyncDb, ...given: unknown[]): unknown {
-      return runNow(this.#view, requestOf(this.#view, wordsOf(signature, given), command));
+      try {
+        return callNow(this.#view, methodCall(signature, given, this.#view.wantsBuffers));
+      } catch (error) {
+        throw atCaller(error, general);
+      }
     };
+    if (!hasPlainCalls(signature)) return general;
+    const { command, parameters, results } = signature;
     const count = parameters.filter(({ isOptional }) => !isOptional).length;
-    const isPlain = parts.slice(1).every(({ kind }) => kind === 'parameter' || kind === 'option');
-    const hasTuples = parameters.some(({ argument }) => argument.arguments !== undefined && argument.multiple === true);
-    if (!isPlain || hasTuples || (command.flagBits & FLAG.blocking) !== 0 || isAnsweredLater(command)) return general;
     const name = command.fullName.toUpperCase();
     const writes = mayWrite(command);
+    const { shape } = results.at(-1)!;
     // The most frequent calls have a word for each parameter and nothing else. They need no list of words.
-    return function (...given) {
-      if (given.length !== count) return general.apply(this, given);
-      for (let i = 0; i < count; i++)
-        if (typeof given[i] !== 'string' && typeof given[i] !== 'number') return general.apply(this, given);
-      const view = this.#view;
-      const request = takeRequest();
-      request.begin(name, count + 1);
-      for (let i = 0; i < count; i++) request.add(given[i]);
-      request.command = command;
-      request.writes = writes;
-      const result = view.runner.run(addressed(request, view));
-      releaseRequest(request);
-      return result;
+    return function plain(...given) {
+      try {
+        if (given.length !== count) return general.apply(this, given);
+        for (let i = 0; i < count; i++) if (!isPlainWord(given[i])) return general.apply(this, given);
+        const view = this.#view;
+        const request = takeRequest();
+        request.begin(name, count + 1);
+        for (let i = 0; i < count; i++) request.add(given[i]);
+        request.command = command;
+        request.writes = writes;
+        const reply = view.runner.run(addressed(request, view, view.wantsBuffers));
+        releaseRequest(request);
+        return shape(reply as never, view.wantsBuffers);
+      } catch (error) {
+        throw atCaller(error, plain);
+      }
     };
   }
 
@@ -73,36 +78,59 @@ class SyncDb extends Scans<Generator<unknown>> {
   }
 
   call(...words: unknown[]): unknown {
-    return runNow(this.#view, requestOf(this.#view, callWords(words)));
+    try {
+      return callNow(this.#view, wordsCall(words, this.#view.wantsBuffers));
+    } catch (error) {
+      throw atCaller(error, SyncDb.prototype.call);
+    }
+  }
+
+  transaction(body: (transaction: unknown) => unknown): unknown {
+    let outcome: ReturnType<typeof runTransaction>;
+    try {
+      outcome = runTransaction(this.#view, body);
+    } catch (error) {
+      throw atCaller(error, SyncDb.prototype.transaction);
+    }
+    if ('thrown' in outcome) throw outcome.thrown;
+    return outcome.value;
   }
 
   multi(): QueuedCommands {
-    return this.#transaction(() => !watching.has(this.#view.runner));
+    // Any EXEC would end the watch.
+    return this.#multi(() => this.#view.scope.inside !== 'watch');
   }
 
-  watch(keys: unknown, body: (transaction: QueuedCommands) => unknown): unknown {
+  watch(keys: unknown, body: (multi: QueuedCommands) => unknown): unknown {
     const view = this.#view;
-    if (watching.has(view.runner)) throw skeinError('SKEIN_INVALID_STATE', 'Calls of watch() cannot be nested');
-    runNow(view, ownRequest(view, 'WATCH', keys));
-    watching.add(view.runner);
+    try {
+      if (view.scope.inside === 'watch') throw skeinError('SKEIN_INVALID_STATE', 'Calls of watch() cannot be nested');
+      runNow(view, ownRequest(view, 'WATCH', keys));
+    } catch (error) {
+      throw atCaller(error, SyncDb.prototype.watch);
+    }
+    view.scope.inside = 'watch';
     let isWatched = true;
     try {
-      return body(this.#transaction(() => isWatched));
+      return body(this.#multi(() => isWatched));
     } finally {
       isWatched = false;
-      watching.delete(view.runner);
+      view.scope.inside = null;
       runNow(view, ownRequest(view, 'UNWATCH'));
     }
   }
 
-  #transaction(mayRun: () => boolean): QueuedCommands {
-    return new QueuedCommands((request, isLater) => {
+  #multi(mayRun: () => boolean): QueuedCommands {
+    return new QueuedCommands(this.#view.wantsBuffers, (batch) => {
       const rule =
         'While watch() runs only its own transaction can, and only then. To await something, use db.async.watch()';
       if (!mayRun()) throw skeinError('SKEIN_INVALID_STATE', rule);
-      if (isLater) throw mustWait('another thread answers one of its commands');
-      return checkedResults(this.#view.runner.run(addressed(request, this.#view)));
+      return checkedResults(batch.runNow(this.#view));
     });
+  }
+
+  protected describe(): string {
+    return describe('Db', this.#view);
   }
 
   protected *iterate(scan: Scan): Generator<unknown> {
@@ -110,11 +138,17 @@ class SyncDb extends Scans<Generator<unknown>> {
   }
 }
 
-function runNow({ runner }: View, request: Request): unknown {
-  const { command } = request;
-  if (command !== null && (blocks(command, request.args) || isAnsweredLater(command)))
-    throw mustWait(`${command.fullName.replace('|', ' ').toUpperCase()} may have to wait for its reply`);
-  const result = runner.run(request);
-  releaseRequest(request);
-  return result;
+/** Returns true if the required parameters are the words of the command as they are, and it never has to wait. */
+function hasPlainCalls({ command, parts, parameters, results }: Signature): boolean {
+  return (
+    parts.slice(1).every(({ kind }) => kind === 'parameter' || kind === 'option') &&
+    parameters.every(({ argument }) => argument.encoding === undefined && !(argument.arguments && argument.multiple)) &&
+    !results.at(-1)!.isBinary &&
+    (command.flagBits & FLAG.blocking) === 0 &&
+    !isAnsweredLater(command)
+  );
+}
+
+function isPlainWord(word: unknown): boolean {
+  return typeof word === 'string' || (typeof word === 'number' && Math.abs(word) <= Number.MAX_SAFE_INTEGER);
 }

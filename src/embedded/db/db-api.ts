@@ -1,40 +1,21 @@
 /** The types of `server.db`. The package ships them, with all that this file imports. */
-import type { BlockingCommands, Commands } from './db-commands.ts';
-
-/** A key, a value or another word of a command. Strings are stored as UTF-8, and numbers as their decimal text. */
-export type Value = string | number | bigint | Uint8Array;
-export type Integer = number | bigint;
-/** A floating-point number. Bounds of ranges can be texts such as `'(5'`. */
-export type Double = number | string;
-/** One value, or any number of them. */
-export type List<T> = T | Iterable<T>;
-
-/** Any reply. `S` is the type of its strings. An integer is a BigInt only if a number would be inexact. */
-export type Reply<S = string> =
-  | S
-  | string
-  | number
-  | bigint
-  | boolean
-  | null
-  | Reply<S>[]
-  | { [name: string]: Reply<S> };
-
-/** A stream's entry: its id, and its fields and values in turn. */
-export type StreamEntry<S = string> = [id: S, fields: S[]];
+import type { BlockingCommands, Commands, ReadMethod, WriteMethod } from './db-commands.ts';
+import type { Integer, List, Reply, Scored, Value } from './values/value-types.ts';
 
 /**
- * How a method gives its result: at once, as a promise, or as an element of a transaction that has the results `Done`
- * so far.
+ * How a method gives its result: at once, as a promise, after its transaction, or as an element of a `Multi` that has
+ * the results `Done` so far.
  */
-export type Form = 'now' | 'promise' | { done: unknown[]; exec: 'now' | 'promise'; aborted: unknown };
+export type Form = 'now' | 'promise' | 'queued' | { done: unknown[]; exec: 'now' | 'promise'; aborted: unknown };
 export type Result<S, F extends Form, T> = F extends { done: infer Done extends unknown[] }
   ? F extends { exec: infer Exec extends 'now' | 'promise'; aborted: infer Aborted }
-    ? Transaction<S, Exec, [...Done, T], Aborted>
+    ? Multi<S, Exec, [...Done, T], Aborted>
     : never
   : F extends 'promise'
     ? Promise<T>
-    : T;
+    : F extends 'queued'
+      ? Queued<T>
+      : T;
 
 export interface IteratorOptions {
   /** A glob-style pattern. */
@@ -55,21 +36,27 @@ export interface Db<S = string> extends Commands<S, 'now'> {
   readonly async: AsyncDb<S>;
   /** Returns another database. This object keeps its own. */
   select(db: number): Db<S>;
-  /** Runs any command that does not concern a connection: `call('INFO', 'memory')`. */
+  /** Runs any command that does not concern a connection, and returns its reply as it is: `call('INFO', 'memory')`. */
   call(name: string, ...words: Value[]): Reply<S>;
   call(words: readonly Value[]): Reply<S>;
-  /** Begins a transaction: `multi().incr('a').get('b').exec()`. */
-  multi(): Transaction<S, 'now'>;
   /**
-   * Calls `body` with a transaction whose `exec` returns null if one of the keys has changed since now. Returns what
+   * Runs `body` as if nobody else used the data meanwhile, and returns what it returns. Its reads return values, and
+   * its writes run together when it has returned. If it throws, nothing is written. It runs again if a key that it has
+   * read has changed, so it should have no other effects.
+   */
+  transaction<T>(body: (transaction: Transaction<S>) => T extends PromiseLike<unknown> ? never : T): T;
+  /** Collects commands that run atomically: `multi().incr('a').get('b').exec()`. */
+  multi(): Multi<S, 'now'>;
+  /**
+   * Calls `body` with a `Multi` whose `exec` returns null if one of the keys has changed since now. Returns what
    * `body` returns.
    */
-  watch<T>(keys: List<Value>, body: (transaction: Transaction<S, 'now', [], null>) => T): T;
+  watch<T>(keys: List<Value>, body: (multi: Multi<S, 'now', [], null>) => T): T;
   /** Yields the keys. As with SCAN, one may come twice. */
   scanIterator(options?: IteratorOptions & { type?: string }): IterableIterator<S>;
   hscanIterator(key: Value, options?: IteratorOptions): IterableIterator<[field: S, value: S]>;
   sscanIterator(key: Value, options?: IteratorOptions): IterableIterator<S>;
-  zscanIterator(key: Value, options?: IteratorOptions): IterableIterator<[member: S, score: number]>;
+  zscanIterator(key: Value, options?: IteratorOptions): IterableIterator<Scored<S>>;
 }
 
 /** A database whose methods return promises. See Db for them. */
@@ -83,8 +70,8 @@ export interface AsyncDb<S = string> extends Commands<S, 'promise'>, BlockingCom
   withSignal(signal: AbortSignal): AsyncDb<S>;
   call(name: string, ...words: Value[]): Promise<Reply<S>>;
   call(words: readonly Value[]): Promise<Reply<S>>;
-  multi(): Transaction<S, 'promise'>;
-  watch<T>(keys: List<Value>, body: (transaction: Transaction<S, 'promise', [], null>) => T): Promise<Awaited<T>>;
+  multi(): Multi<S, 'promise'>;
+  watch<T>(keys: List<Value>, body: (multi: Multi<S, 'promise', [], null>) => T): Promise<Awaited<T>>;
   /** Resolves when the subscription is in force. */
   subscribe(channels: List<Value>): Promise<Subscription<S>>;
   psubscribe(patterns: List<Value>): Promise<Subscription<S>>;
@@ -92,18 +79,33 @@ export interface AsyncDb<S = string> extends Commands<S, 'promise'>, BlockingCom
   scanIterator(options?: IteratorOptions & { type?: string }): AsyncIterableIterator<S>;
   hscanIterator(key: Value, options?: IteratorOptions): AsyncIterableIterator<[field: S, value: S]>;
   sscanIterator(key: Value, options?: IteratorOptions): AsyncIterableIterator<S>;
-  zscanIterator(key: Value, options?: IteratorOptions): AsyncIterableIterator<[member: S, score: number]>;
+  zscanIterator(key: Value, options?: IteratorOptions): AsyncIterableIterator<Scored<S>>;
 }
 
-/** Commands that run atomically at `exec`. Each method adds one, and returns the transaction. */
-export interface Transaction<
-  S = string,
-  Exec extends 'now' | 'promise' = 'now',
-  Done extends unknown[] = [],
-  Aborted = never,
-> extends Commands<S, { done: Done; exec: Exec; aborted: Aborted }> {
-  call(name: string, ...words: Value[]): Transaction<S, Exec, [...Done, Reply<S>], Aborted>;
-  call(words: readonly Value[]): Transaction<S, Exec, [...Done, Reply<S>], Aborted>;
+/**
+ * The database inside `transaction()`. It has the methods that write, and those that read keys which they name. A read
+ * of a key that an earlier write changes throws `SKEIN_INVALID_STATE`.
+ */
+export interface Transaction<S = string>
+  extends Pick<Commands<S, 'now'>, ReadMethod>,
+    Pick<Commands<S, 'queued'>, WriteMethod>,
+    Pick<Db<S>, 'hscanIterator' | 'sscanIterator' | 'zscanIterator'> {
+  readonly buffers: Transaction<Buffer>;
+  call(name: string, ...words: Value[]): Reply<S> | Queued<Reply<S>>;
+  call(words: readonly Value[]): Reply<S> | Queued<Reply<S>>;
+}
+
+/** A write of a transaction. */
+export interface Queued<T> {
+  /** It throws until the transaction has run. */
+  readonly result: T;
+}
+
+/** Commands that run atomically at `exec`. Each method adds one, and returns this object. */
+export interface Multi<S = string, Exec extends 'now' | 'promise' = 'now', Done extends unknown[] = [], Aborted = never>
+  extends Commands<S, { done: Done; exec: Exec; aborted: Aborted }> {
+  call(name: string, ...words: Value[]): Multi<S, Exec, [...Done, Reply<S>], Aborted>;
+  call(words: readonly Value[]): Multi<S, Exec, [...Done, Reply<S>], Aborted>;
   /**
    * Returns the result of each command. If one fails the others still run, and its error is thrown with all results as
    * `results`.

@@ -106,9 +106,10 @@ export class LocalRunner implements CommandRunner {
     if (request.db >= this.databases) throw replyError('ERR DB index is out of range');
     this.isRunning = true;
     try {
+      const { command } = request;
+      if (command === this.quiet.getCommand && !request.wantsBuffers) return this.runGet(this.begin(request), request);
+      if (command?.spec.group === 'transactions') return this.runWatch(request);
       const session = this.begin(request);
-      if (request.command === this.quiet.getCommand && !request.wantsBuffers) return this.runGet(session, request);
-      if (request.command?.spec.group === 'transactions') return this.runWatch(session, request);
       return request.frames === 1 ? this.runOne(session, request) : this.runTransaction(session, request);
     } finally {
       this.isRunning = false;
@@ -134,11 +135,12 @@ export class LocalRunner implements CommandRunner {
     return text === undefined ? this.runOne(session, request) : text;
   }
 
-  /** Runs WATCH or UNWATCH. No UNWATCH follows a WATCH that fails, so that must leave nothing behind. */
-  private runWatch(session: Session, request: Request): unknown {
-    this.isWatching = this.hasLostWatch = false;
-    const result = this.runOne(session, request);
-    this.isWatching = request.command!.fullName === 'watch';
+  /** Runs WATCH or UNWATCH. No UNWATCH follows a first WATCH that fails, so that must leave nothing behind. */
+  private runWatch(request: Request): unknown {
+    const isWatch = request.command!.fullName === 'watch';
+    if (!isWatch) this.isWatching = this.hasLostWatch = false;
+    const result = this.runOne(this.begin(request), request);
+    this.isWatching = isWatch;
     return result;
   }
 

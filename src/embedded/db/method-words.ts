@@ -1,53 +1,69 @@
-/** Turns the arguments of a typed method into the words of its command, as its signature says. */
-import { isUint8Array } from 'node:util/types';
-import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
-import { skeinError } from '../errors.ts';
-import { isCount, isOpenBlock, nameInPair, type Signature } from './signature.ts';
-
-type Options = Record<string, unknown>;
-
-const NO_OPTIONS: Options = Object.freeze({});
-
 /**
- * Returns the words, with the command's name. Throws SKEIN_INVALID_ARGUMENT if the arguments do not fit; the server
- * checks the rest.
+ * Turns the arguments of a typed method into the words of its command, as its signature says. All functions throw
+ * SKEIN_INVALID_ARGUMENT if the arguments do not fit.
  */
-export function wordsOf(signature: Signature, given: readonly unknown[]): unknown[] {
-  const { values, options } = splitArguments(signature, given);
+import { isMap, isUint8Array } from 'node:util/types';
+import { skeinError } from '../errors.ts';
+import { isCount, isOpenBlock, nameInPair, propertyOf, type Signature } from './signature.ts';
+import { jsonText } from './values/json-values.ts';
+import type { MethodArgument } from './values/method-arguments.ts';
+
+type Fields = Record<string, unknown>;
+
+/** The arguments of a call: a value for each parameter, and the options. */
+export interface Given {
+  readonly values: readonly unknown[];
+  readonly options: Fields;
+}
+
+const NO_OPTIONS: Fields = Object.freeze({});
+
+/** Returns the words, with the command's name, and whether a list that the command needs has no element. */
+export function wordsOf(signature: Signature, { values, options }: Given): { words: unknown[]; hasEmptyList: boolean } {
   const words: unknown[] = [];
+  let hasEmptyList = false;
   let next = 0;
   let countAt = -1;
   for (const part of signature.parts) {
     if (part.kind === 'word') words.push(part.word);
     else if (part.kind === 'count') countAt = words.push(0) - 1;
-    else if (part.kind === 'option') addOption(words, part.argument, options[part.name], signature);
-    else {
+    else if (part.kind === 'option') {
+      if (isSet(options[part.name])) addOption(words, part.argument, options[part.name], signature, options);
+    } else {
       const value = values[next++];
       if (value === undefined && !part.isOptional) throw invalid(signature, `needs the argument ${part.name}`);
-      if (value !== undefined && part.argument.multiple !== true) words.push(value);
+      if (value !== undefined && part.argument.multiple !== true) words.push(wordOf(part.argument, value, signature));
       else if (value !== undefined) {
         const count = addList(words, part.argument, value, signature);
         if (countAt >= 0) words[countAt] = count;
+        hasEmptyList ||= count === 0 && !part.isOptional;
       }
       countAt = -1;
     }
   }
-  return words;
+  return { words, hasEmptyList };
 }
 
-/** Returns a value for each parameter, and the options. */
-function splitArguments(signature: Signature, given: readonly unknown[]): { values: unknown[]; options: Options } {
+/** Returns true if an option with this value is part of the command. */
+export function isSet(value: unknown): boolean {
+  return value !== undefined && value !== false;
+}
+
+/** Assigns the arguments of a call to the parameters and the options. */
+export function splitArguments(signature: Signature, given: readonly unknown[]): Given {
   const values: unknown[] = [];
   let at = 0;
   for (const { argument, isOptional } of signature.parameters) {
     const value = given[at];
     if (isOptional && isRecord(value)) break;
-    if (argument.multiple !== true || !isWord(value)) values.push(given[at++]);
+    const isRest = signature.hasRest && values.length === signature.parameters.length - 1;
+    // An array among JSON values is one value.
+    const isSpread = isWord(value) || argument.encoding !== undefined || (isRest && at === given.length);
+    if (argument.multiple !== true || !isSpread) values.push(given[at++]);
     else {
       // The elements of a list are given one by one: hset(key, field, value).
-      const isRest = signature.hasRest && values.length === signature.parameters.length - 1;
       const end = isRest ? given.length : at + widthOf(argument);
-      values.push(grouped(given.slice(at, end), widthOf(argument)));
+      values.push(grouped(given.slice(at, end), argument));
       at = end;
     }
   }
@@ -57,34 +73,46 @@ function splitArguments(signature: Signature, given: readonly unknown[]): { valu
   return { values, options };
 }
 
-function widthOf(argument: CommandDocArgument): number {
+function widthOf(argument: MethodArgument): number {
   return argument.type === 'block' && !isOpenBlock(argument) ? argument.arguments!.length : 1;
 }
 
-function grouped(words: unknown[], width: number): unknown[] {
+function grouped(words: unknown[], argument: MethodArgument): unknown[] {
+  const width = widthOf(argument);
   if (width === 1) return words;
-  return Array.from({ length: Math.ceil(words.length / width) }, (_, i) => words.slice(i * width, (i + 1) * width));
+  if (nameInPair(argument) === 1) return [{ score: words[0], value: words[1] }];
+  const groups: unknown[] = [];
+  for (let at = 0; at < words.length; at += width) groups.push(words.slice(at, at + width));
+  return groups;
 }
 
-function addOption(words: unknown[], argument: CommandDocArgument, value: unknown, signature: Signature): void {
-  if (value === undefined || value === false) return;
-  const { token } = argument;
-  if (argument.multipleToken === true) {
+function addOption(
+  words: unknown[],
+  argument: MethodArgument,
+  value: unknown,
+  signature: Signature,
+  all: Fields,
+): void {
+  const { token, qualifies } = argument;
+  if (argument.type === 'pure-token') {
+    if (value !== true) throw invalid(signature, `takes true or false for ${argument.name}`);
+    if (qualifies === undefined) words.push(token);
+    else if (qualifies.some((name) => isSet(all[name]))) words.splice(-1, 0, token);
+    else throw invalid(signature, `takes ${argument.name} only with ${qualifies.join(' or ')}`);
+  } else if (argument.multipleToken === true) {
     for (const one of elementsOf(argument, value, signature)) {
       words.push(token);
       addElement(words, argument, one, signature);
     }
-    return;
+  } else {
+    if (token !== undefined) words.push(token);
+    if (argument.multiple === true) addList(words, argument, value, signature);
+    else addElement(words, argument, value, signature);
   }
-  if (token !== undefined) words.push(token);
-  if (argument.type === 'pure-token') {
-    if (value !== true) throw invalid(signature, `takes true or false for ${token}`);
-  } else if (argument.multiple === true) addList(words, argument, value, signature);
-  else addElement(words, argument, value, signature);
 }
 
 /** Adds all elements of a list, and returns their number. */
-function addList(words: unknown[], argument: CommandDocArgument, list: unknown, signature: Signature): number {
+function addList(words: unknown[], argument: MethodArgument, list: unknown, signature: Signature): number {
   let count = 0;
   for (const element of elementsOf(argument, list, signature)) {
     addElement(words, argument, element, signature);
@@ -93,28 +121,68 @@ function addList(words: unknown[], argument: CommandDocArgument, list: unknown, 
   return count;
 }
 
-function elementsOf(argument: CommandDocArgument, list: unknown, signature: Signature): Iterable<unknown> {
+function elementsOf(argument: MethodArgument, list: unknown, signature: Signature): Iterable<unknown> {
   if (isWord(list)) return [list];
-  if (typeof list === 'object' && list !== null && Symbol.iterator in list) return list as Iterable<unknown>;
   const nameAt = nameInPair(argument);
-  if (nameAt < 0 || !isRecord(list)) throw invalid(signature, `takes a list for ${argument.name}`);
-  const entries = Object.entries(list);
-  return nameAt === 0 ? entries : entries.map(([name, value]) => [value, name]);
+  if (nameAt === 1 && (isMap(list) || isRecord(list))) return scoredMembers(list, signature);
+  if (typeof list === 'object' && list !== null && Symbol.iterator in list) return list as Iterable<unknown>;
+  if (widthOf(argument) === 1 || !isRecord(list)) throw invalid(signature, `takes a list for ${argument.name}`);
+  return nameAt === 0 ? Object.entries(list) : [list];
 }
 
-/** Adds a word, or the words of a block. A block with a wrong number of them would shift all that follow. */
-function addElement(words: unknown[], argument: CommandDocArgument, value: unknown, signature: Signature): void {
+/** Returns the members in scores by name, `{ ada: 10 }`, or the only one in `{ value: 'ada', score: 10 }`. */
+function scoredMembers(scores: Fields | ReadonlyMap<unknown, unknown>, signature: Signature): unknown[] {
+  if (isMap(scores)) return Array.from(scores, ([value, score]) => ({ value, score }));
+  const fields = scores as Fields;
+  const entries = Object.entries(fields);
+  if (Object.hasOwn(fields, 'value') && Object.hasOwn(fields, 'score')) {
+    if (typeof fields['value'] !== 'number' && typeof fields['score'] === 'number') return [fields];
+    if (entries.length === 2)
+      throw invalid(signature, 'cannot tell whether { value, score } is one member or two. Pass an array or a Map');
+  }
+  return entries.map(([value, score]) => ({ value, score }));
+}
+
+/** Adds a word, or the words of a block. */
+function addElement(words: unknown[], argument: MethodArgument, value: unknown, signature: Signature): void {
   const inner = argument.arguments;
   if (argument.type === 'block' && isCount(inner![0], inner![1])) {
     const countAt = words.push(0) - 1;
     const elements = addList(words, inner![1], value, signature);
     words[countAt] = inner![0].name === 'nargs' ? words.length - countAt - 1 : elements;
   } else if (argument.type === 'block' && !isOpenBlock(argument)) {
-    if (!Array.isArray(value) || value.length !== inner!.length)
-      throw invalid(signature, `takes [${inner!.map(({ name }) => name).join(', ')}] for ${argument.name}`);
-    for (const word of value) words.push(word);
+    const parts = partsOf(argument, value, signature);
+    for (let i = 0; i < parts.length; i++) words.push(wordOf(inner![i], parts[i], signature));
   } else if (inner !== undefined && Array.isArray(value)) for (const word of value) words.push(word);
-  else words.push(value);
+  else words.push(wordOf(argument, value, signature));
+}
+
+/**
+ * Returns the parts of a block that is given as an array or an object. A wrong number of them would shift all that
+ * follow. A score and its member cannot be an array: Redis has them in one order, and Object.entries in the other.
+ */
+function partsOf(block: MethodArgument, value: unknown, signature: Signature): unknown[] {
+  const inner = block.arguments!;
+  if (Array.isArray(value) && value.length === inner.length && nameInPair(block) !== 1) return value;
+  const names = inner.map(propertyOf);
+  // A place that a search has found has its longitude and latitude one level down.
+  const parts = isRecord(value)
+    ? names.map((name) => (name in value ? value : Object(value['coordinates']))[name])
+    : [];
+  if (parts.length > 0 && !parts.includes(undefined)) return parts;
+  const asArray = nameInPair(block) === 1 ? '' : ` or [${names.join(', ')}]`;
+  throw invalid(signature, `takes { ${names.join(', ')} }${asArray} for ${block.name}`);
+}
+
+function wordOf({ type, encoding, name }: MethodArgument, value: unknown, signature: Signature): unknown {
+  if (encoding === 'attributes' && typeof value === 'string')
+    throw invalid(signature, `takes its ${name} as an object, not as text`);
+  if (encoding !== undefined) return encoding === 'attributes' && value === null ? '' : jsonText(value);
+  if (type !== 'double') return value;
+  if (typeof value === 'bigint' && !Number.isSafeInteger(Number(value)))
+    throw invalid(signature, `would round ${value}, because ${name} is a floating-point number`);
+  // A request refuses a large number, which here is no integer that may have been rounded.
+  return Number.isFinite(value) ? String(value) : value;
 }
 
 /**
@@ -126,7 +194,7 @@ export function isWord(value: unknown): boolean {
 }
 
 /** Returns true for `{ … }`, also of another realm, and not for a Date, a promise or a list. */
-function isRecord(value: unknown): value is Options {
+function isRecord(value: unknown): value is Fields {
   return Object.prototype.toString.call(value) === '[object Object]' && !(Symbol.iterator in (value as object));
 }
 

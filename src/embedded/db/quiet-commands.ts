@@ -1,7 +1,7 @@
 /**
  * The short way for a command that nobody else has to hear of: it has one key, and there is no journal, monitor,
  * subscriber of events, watch or blocked client, and for a write no replica. That is the usual call of a cache or an
- * embedded replica.
+ * embedded replica. GET changes nothing, so it also goes this way beside a journal that has nothing left to store.
  *
  * Invariant: a command that could be refused, have to wait, or have to be reported to a client goes to the dispatcher,
  * before anything has changed.
@@ -42,7 +42,7 @@ export class QuietCommands {
   private readonly executor: Executor;
   private readonly facts: ThreadFacts;
   /** All shards have a journal, or none has. */
-  private readonly journal: Journal;
+  private readonly journals: readonly Journal[];
   /** The number of calls until the next timed one, by command id (CommandTiming). */
   private readonly untimedCalls: Int32Array;
   /** With `rename-command` only the dispatcher knows which command a name stands for. */
@@ -53,7 +53,7 @@ export class QuietCommands {
     this.dispatcher = worker.dispatcher;
     this.executor = worker.executor;
     this.facts = worker.deps.facts;
-    this.journal = worker.durability.journals[0];
+    this.journals = worker.durability.journals;
     this.untimedCalls = worker.timing.countdown;
     this.hasRenames = worker.settings.text('rename-command') !== '';
   }
@@ -61,8 +61,13 @@ export class QuietCommands {
   /** Runs a command of the program's own client, outside a transaction. Returns false if the dispatcher has to. */
   run(session: Session, command: Command, args: Args, reply: ReplyWriter): boolean {
     const { executor, worker } = this;
-    const latch = this.enter(session, command, args);
+    const latch = this.journals[0].enabled ? null : this.enter(session, command, args);
     if (latch === null) return false;
+    // The check is repeated (rule "decide under the latch").
+    if (this.journals[0].enabled) {
+      latch.release();
+      return false;
+    }
     const start = reply.pos;
     const began = this.count(session, command) < 0 ? worker.timing.begin(command.id) : 0;
     worker.pushes.reads.begin(session, false);
@@ -78,17 +83,16 @@ export class QuietCommands {
 
   /**
    * Answers GET without its handler: the string is made from the shard's memory, so no reply is written and parsed.
-   * Returns undefined if the handler has to run, because the call is timed, or the value has expired, is long, or is no
-   * string.
+   * Returns undefined if the handler has to run, because the call is timed, or the value has expired, is long, is no
+   * string, or may not be stored yet.
    */
   get(session: Session, args: Args): string | null | undefined {
     const { getCommand, worker } = this;
     const { ctx } = this.executor;
     const latch = this.untimedCalls[getCommand.id] > 0 ? this.enter(session, getCommand, args) : null;
     if (latch === null) return undefined;
-    const ks = ctx.spaces[ctx.held[0]];
-    const h = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);
-    const text = h === 0 ? null : this.readString(ks, h);
+    const shard = ctx.held[0];
+    const text = this.isStored(shard) ? this.readString(ctx.spaces[shard], args) : undefined;
     latch.release();
     if (text === undefined) return undefined;
     this.count(session, getCommand);
@@ -97,8 +101,21 @@ export class QuietCommands {
     return text;
   }
 
-  private readString(ks: Keyspace, h: number): string | undefined {
-    if (ks.typeOf(h) !== STRING || this.executor.ctx.isExpired(ks, h)) return undefined;
+  /** Returns true if no reply would have to wait for a latched shard's journal (rule "durable before visible"). */
+  private isStored(shard: number): boolean {
+    const journal = this.journals[shard];
+    if (!journal.enabled) return true;
+    const { durability } = this.worker;
+    if (journal.undrained() || journal.partsUndrained() || durability.diskBroken()) return false;
+    const needsSync = durability.isAlways(shard) || this.executor.ctx.rules?.hasAlways === true;
+    return !needsSync || journal.durable() >= journal.latchedHead();
+  }
+
+  private readString(ks: Keyspace, args: Args): string | null | undefined {
+    const { ctx } = this.executor;
+    const h = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);
+    if (h === 0) return null;
+    if (ks.typeOf(h) !== STRING || ctx.isExpired(ks, h)) return undefined;
     ks.value(h);
     if (ks.vEnd - ks.vStart > MAX_BYTES) return undefined;
     ks.touch(h);
@@ -130,13 +147,10 @@ export class QuietCommands {
     return --this.untimedCalls[command.id];
   }
 
-  /**
-   * Returns true if the context's operation has nothing to report, and need not wait for a journal, a replica or the
-   * clock.
-   */
+  /** Returns true if the context's operation has nothing to report, and need not wait for a replica or the clock. */
   private isQuiet(command: Command): boolean {
     const { ctx, isAhead } = this.executor;
-    return ctx.listening === 0 && !(command.isWrite && ctx.records.isStreaming) && !this.journal.enabled && !isAhead;
+    return ctx.listening === 0 && !(command.isWrite && ctx.records.isStreaming) && !isAhead;
   }
 
   /** Returns true if the gate would pass the command without any work, and no monitor wants it. */

@@ -9,6 +9,7 @@ import { replyError } from '../errors.ts';
 
 const CR = 13;
 const ZERO = 48;
+const NINE = 57;
 const MINUS = 45;
 const DOLLAR = 36;
 const PLUS = 43;
@@ -33,6 +34,12 @@ interface Utf8Slices {
 
 /** Recent keys of maps, by a hash of their bytes. The hashes of a program mostly have the same fields. */
 const names = new Array<string>(KEPT_NAMES).fill('');
+
+/**
+ * The keys and values, in turn, of the maps that an object cannot show as they were sent: it puts keys such as '10'
+ * first, and its keys are text.
+ */
+const exactMaps = new WeakMap<object, unknown[]>();
 
 /**
  * The position of the next element. No code of the program runs while a reply is read, so one is enough for the thread.
@@ -72,7 +79,7 @@ function readRare(buf: Buffer, type: string, wantsBuffers: boolean): unknown {
     case '%':
       return readMap(buf, wantsBuffers);
     case ',':
-      return Number(readLine(buf).replace('inf', 'Infinity'));
+      return doubleOf(readLine(buf));
     case '+':
       return readLine(buf);
     case '-':
@@ -119,6 +126,11 @@ export function textOf(buf: Buffer, start: number, end: number): string {
   return (buf as Buffer & Utf8Slices).utf8Slice(start, end);
 }
 
+/** Returns the number for a double as Redis writes it. */
+export function doubleOf(text: string): number {
+  return Number(text.replace('inf', 'Infinity'));
+}
+
 function readLine(buf: Buffer): string {
   const start = pos;
   pos = buf.indexOf(CR, start) + 2;
@@ -151,15 +163,30 @@ function readArray(buf: Buffer, wantsBuffers: boolean): unknown[] | null {
 
 function readMap(buf: Buffer, wantsBuffers: boolean): Record<string, unknown> {
   const object: Record<string, unknown> = {};
+  let exact: unknown[] | null = null;
   for (let left = readCount(buf); left > 0; left--) {
+    const start = pos;
     const name = readName(buf);
+    const isText = !name.includes('\ufffd');
+    if (exact === null && (!isText || (name.charCodeAt(0) >= ZERO && name.charCodeAt(0) <= NINE)))
+      exactMaps.set(object, (exact = Object.entries(object).flat()));
+    if (!isText) pos = start;
+    const key = isText ? name : readValue(buf, wantsBuffers);
     const value = readValue(buf, wantsBuffers);
+    exact?.push(key, value);
     // An assignment to this name would replace the prototype.
     if (name === '__proto__')
       Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
     else object[name] = value;
   }
   return object;
+}
+
+/** Returns the keys and values of a map in a reply, in the order in which they were sent. */
+export function entriesOf(map: Record<string, unknown>, wantsBuffers: boolean): [key: unknown, value: unknown][] {
+  const all = exactMaps.get(map) ?? Object.entries(map).flat();
+  const keyOf = (key: unknown): unknown => (wantsBuffers ? Buffer.from(key as string) : String(key));
+  return Array.from({ length: all.length / 2 }, (_, i) => [keyOf(all[2 * i]), all[2 * i + 1]]);
 }
 
 /**

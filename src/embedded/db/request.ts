@@ -95,7 +95,7 @@ export class Request {
 
   /**
    * Appends a word: a string as UTF-8, a number or BigInt in decimal, or bytes. Throws SKEIN_INVALID_ARGUMENT for
-   * anything else.
+   * anything else, and SKEIN_OUT_OF_RANGE for a number that looks like an integer but may have been rounded.
    */
   add(word: unknown): void {
     if (typeof word !== 'string') this.addOther(word);
@@ -201,8 +201,11 @@ export class Request {
 }
 
 function numberText(number: number | bigint): string {
-  if (number === Number.POSITIVE_INFINITY) return '+inf';
-  return number === Number.NEGATIVE_INFINITY ? '-inf' : String(number);
+  const text = String(number);
+  if (typeof number === 'bigint' || !(Math.abs(number) > Number.MAX_SAFE_INTEGER)) return text;
+  if (!Number.isFinite(number)) return number > 0 ? '+inf' : '-inf';
+  if (text.includes('e')) return text;
+  throw skeinError('SKEIN_OUT_OF_RANGE', `The number ${text} may have been rounded. Pass a BigInt or a string`);
 }
 
 let spare: Request | null = null;
@@ -228,5 +231,5 @@ export function releaseRequest(request: Request): void {
 function described(value: unknown): string {
   if (value === null) return 'null';
   if (ArrayBuffer.isView(value)) return 'another typed array. Pass Buffer.from(v.buffer, v.byteOffset, v.byteLength)';
-  return typeof value === 'object' ? 'object. For JSON, pass JSON.stringify(value)' : typeof value;
+  return typeof value === 'object' ? 'object. Pass JSON.stringify(value), or use jsonSet()' : typeof value;
 }

@@ -1,5 +1,6 @@
 /** The SCAN family as iterators. */
 import { skeinError } from '../errors.ts';
+import { scannedScores, tuples } from './values/shapes.ts';
 
 /** One iteration: the words of each step, and the elements of its reply. */
 export class Scan {
@@ -22,23 +23,24 @@ export class Scan {
     return [...this.head, this.cursor, ...this.tail];
   }
 
-  /**
-   * Takes the reply to `words`. Returns its keys or members, or its pairs of field and value, or of member and score.
-   */
+  /** Takes the reply to `words`. Returns its keys or members, its pairs of field and value, or its scored members. */
   take(reply: unknown): unknown[] {
     const [cursor, found] = reply as [unknown, unknown[]];
     const [name] = this.head;
     this.cursor = cursor;
     this.isDone = String(cursor) === '0';
-    if (name !== 'HSCAN' && name !== 'ZSCAN') return found;
-    const second = (value: unknown) => (name === 'ZSCAN' ? Number(String(value).replace('inf', 'Infinity')) : value);
-    return Array.from({ length: found.length / 2 }, (_, i) => [found[2 * i], second(found[2 * i + 1])]);
+    return name === 'HSCAN' ? tuples(found) : name === 'ZSCAN' ? scannedScores(found) : found;
   }
 }
 
-/** What both forms of a database have in common. `I` is the kind of iterator. */
+/** What all forms of a database have in common. `I` is the kind of iterator. */
 export abstract class Scans<I> {
   protected abstract iterate(scan: Scan): I;
+  protected abstract describe(): string;
+
+  [Symbol.for('nodejs.util.inspect.custom')](): string {
+    return this.describe();
+  }
 
   scanIterator(options?: object): I {
     return this.iterate(new Scan(['SCAN'], options));

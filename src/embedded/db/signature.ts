@@ -8,7 +8,8 @@
  * lower case. Numbers of elements, such as `numkeys`, are computed.
  */
 import type { Command } from '../../engine/api/command.ts';
-import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
+import { argumentsOf, type MethodArgument } from './values/method-arguments.ts';
+import { type MethodResult, resultsOf } from './values/method-results.ts';
 
 /** A piece of a command. */
 export type Part =
@@ -21,44 +22,46 @@ export type Part =
 export interface Parameter {
   kind: 'parameter';
   name: string;
-  argument: CommandDocArgument;
+  argument: MethodArgument;
   isOptional: boolean;
 }
 
 export interface Option {
   kind: 'option';
   name: string;
-  argument: CommandDocArgument;
+  argument: MethodArgument;
 }
 
 export interface Signature {
   readonly command: Command;
   /** The name of the method: `get`, `xgroupCreate`, `jsonSet`. */
   readonly name: string;
+  /** The arguments from which the rest is derived. */
+  readonly arguments: readonly MethodArgument[];
   /** In the order of the command, which begins with its name. */
   readonly parts: readonly Part[];
   readonly parameters: readonly Parameter[];
   readonly options: ReadonlyMap<string, Option>;
   /** True if the last parameter is a list whose elements may also be given one by one: `del('a', 'b')`. */
   readonly hasRest: boolean;
+  readonly results: readonly MethodResult[];
 }
 
-/** A command without a description of its arguments takes any words. */
-const ANY_WORDS: CommandDocArgument[] = [{ name: 'words', type: 'string', multiple: true, optional: true }];
-
-/** Returns a new signature. A command that takes arguments but does not describe them accepts any words. */
+/** Returns a new signature. */
 export function signatureOf(command: Command): Signature {
   const names = command.fullName.split('|');
   const parts: Part[] = names.map((name) => ({ kind: 'word', word: name.toUpperCase() }));
-  addParts(parts, command.spec.arguments ?? (command.arity === names.length ? [] : ANY_WORDS), false);
+  const all = argumentsOf(command);
+  addParts(parts, all, false);
   const parameters = parts.filter((part) => part.kind === 'parameter');
   const options = new Map(parts.filter((part) => part.kind === 'option').map((option) => [option.name, option]));
   const lists = parameters.filter(({ argument }) => argument.multiple === true);
   const hasRest = options.size === 0 && lists.length === 1 && lists[0] === parameters.at(-1);
-  return { command, name: camelCase(command.fullName), parts, parameters, options, hasRest };
+  const results = resultsOf(command.fullName);
+  return { command, name: camelCase(command.fullName), arguments: all, parts, parameters, options, hasRest, results };
 }
 
-function addParts(parts: Part[], all: readonly CommandDocArgument[], isInOptional: boolean): void {
+function addParts(parts: Part[], all: readonly MethodArgument[], isInOptional: boolean): void {
   for (const [i, argument] of all.entries()) {
     const { token, type } = argument;
     const isOptional = isInOptional || argument.optional === true;
@@ -75,7 +78,7 @@ function addParts(parts: Part[], all: readonly CommandDocArgument[], isInOptiona
 }
 
 /** Returns true if an optional argument is known by a word, not by its position. */
-function isOption(argument: CommandDocArgument): boolean {
+function isOption(argument: MethodArgument): boolean {
   if (argument.token !== undefined) return true;
   if (argument.multiple === true) return false;
   if (argument.type === 'oneof') return argument.arguments!.some(isOption);
@@ -85,7 +88,7 @@ function isOption(argument: CommandDocArgument): boolean {
   );
 }
 
-function addOptions(parts: Part[], argument: CommandDocArgument): void {
+function addOptions(parts: Part[], argument: MethodArgument): void {
   const { token, arguments: inner } = argument;
   if (token !== undefined || inner === undefined) {
     const name = token !== undefined && /^[A-Z]/i.test(token) ? token.toLowerCase() : argument.name;
@@ -101,17 +104,17 @@ function addOptions(parts: Part[], argument: CommandDocArgument): void {
   } else for (const one of inner) addOptions(parts, one);
 }
 
-function isTuple(inner: readonly CommandDocArgument[]): boolean {
+function isTuple(inner: readonly MethodArgument[]): boolean {
   return inner[0].token !== undefined && inner.length > 1 && inner.every((one) => one.optional !== true);
 }
 
 /** Returns true if each choice is a single word: LEFT or RIGHT, an id or `*`. */
-export function isOneWord({ arguments: choices }: CommandDocArgument): boolean {
+export function isOneWord({ arguments: choices }: MethodArgument): boolean {
   return choices!.every((one) => one.type === 'pure-token' || (one.token === undefined && one.arguments === undefined));
 }
 
 /** Returns true if the argument is the number of elements in the `next` one, or as `nargs` that of its words. */
-export function isCount({ name, type }: CommandDocArgument, next: CommandDocArgument | undefined): boolean {
+export function isCount({ name, type }: MethodArgument, next: MethodArgument | undefined): boolean {
   return type === 'integer' && /^(num|count$|nargs$)/.test(name) && next?.multiple === true;
 }
 
@@ -119,7 +122,7 @@ export function isCount({ name, type }: CommandDocArgument, next: CommandDocArgu
  * Returns true for a block whose number of words varies, such as a field of FT.CREATE. A method takes its words as they
  * are.
  */
-export function isOpenBlock({ type, arguments: inner }: CommandDocArgument): boolean {
+export function isOpenBlock({ type, arguments: inner }: MethodArgument): boolean {
   if (type !== 'block' || isCount(inner![0], inner![1])) return false;
   return inner!.some(({ optional, multiple }) => optional === true || multiple === true);
 }
@@ -127,10 +130,15 @@ export function isOpenBlock({ type, arguments: inner }: CommandDocArgument): boo
 /**
  * Returns which element of a repeated pair is the name if the pairs are given as an object, or -1 if they cannot be.
  */
-export function nameInPair(argument: CommandDocArgument): number {
+export function nameInPair(argument: MethodArgument): number {
   const { type, arguments: inner } = argument;
   if (type !== 'block' || inner!.length !== 2 || isOpenBlock(argument)) return -1;
   return inner!.findIndex((one) => one.type === 'key' || one.type === 'string');
+}
+
+/** Returns the name of an argument in an object that stands for its block. */
+export function propertyOf({ property, name }: MethodArgument): string {
+  return property ?? camelCase(name);
 }
 
 function camelCase(name: string): string {

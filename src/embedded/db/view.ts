@@ -2,14 +2,17 @@
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
-import { mayWrite } from './command-forms.ts';
+import { blocks, isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
+import { type Call, resultOf } from './method-call.ts';
 import { isWord } from './method-words.ts';
-import { type Request, takeRequest } from './request.ts';
+import { type Request, releaseRequest, takeRequest } from './request.ts';
 import { checkCallable } from './typed-methods.ts';
 
 export interface View {
   readonly runner: CommandRunner;
+  /** The method whose function is running. All views of a runner share this, as they share its watched keys. */
+  readonly scope: { inside: 'watch' | 'transaction' | null };
   readonly db: number;
   readonly wantsBuffers: boolean;
 }
@@ -23,29 +26,55 @@ export function selected(view: View, db: number): View {
   return { ...view, db };
 }
 
-/** Says where a request runs, and how its reply is wanted. Returns it. */
-export function addressed(request: Request, view: View): Request {
+/** Returns what `console.log` shows of an object with this view. */
+export function describe(name: string, { db, wantsBuffers }: View): string {
+  return `${name} { database: ${db}${wantsBuffers ? ', buffers: true' : ''} }`;
+}
+
+/**
+ * Says where a request runs, and how its reply is wanted. Returns it. Throws SKEIN_INVALID_STATE in the function of a
+ * transaction: the request would not be part of it, and would run again with each attempt.
+ */
+export function addressed(request: Request, view: View, wantsBuffers: boolean): Request {
+  if (view.scope.inside === 'transaction')
+    throw skeinError('SKEIN_INVALID_STATE', 'Inside transaction(), use the argument of its function in place of db');
   request.db = view.db;
-  request.wantsBuffers = view.wantsBuffers;
+  request.wantsBuffers = wantsBuffers;
   return request;
 }
 
 /**
- * Encodes one command. Without `known` it is looked up, and refused if it concerns the connection. See
+ * Encodes a call that has words. An unknown command is looked up, and refused if it concerns the connection. See
  * `releaseRequest`.
  */
-export function requestOf(view: View, words: readonly unknown[], known?: Command): Request {
+export function requestOf(view: View, call: Omit<Call, 'shape'>): Request {
   const request = takeRequest();
   request.clear();
-  request.addCommand(words);
-  const command = (request.command = known ?? COMMANDS.lookupOwn(request.args));
-  if (known === undefined) checkCallable(command);
+  request.addCommand(call.words!);
+  const command: Command | null = (request.command = call.command ?? COMMANDS.lookupOwn(request.args));
+  if (call.command === undefined) checkCallable(command);
   request.writes = command !== null && mayWrite(command);
-  return addressed(request, view);
+  return addressed(request, view, call.wantsBuffers);
 }
 
 /** Encodes WATCH or another command that only the database itself may send. `names` is one word or a list. */
 export function ownRequest(view: View, name: string, names: unknown = []): Request {
   const isList = !isWord(names) && Symbol.iterator in Object(names);
-  return requestOf(view, isList ? [name, ...(names as Iterable<unknown>)] : [name, names], COMMANDS.byName(name)!);
+  const words = isList ? [name, ...(names as Iterable<unknown>)] : [name, names];
+  return requestOf(view, { words, command: COMMANDS.byName(name)!, wantsBuffers: view.wantsBuffers });
+}
+
+/** Runs a request synchronously, releases it, and returns its reply. */
+export function runNow({ runner }: View, request: Request): unknown {
+  const { command } = request;
+  if (command !== null && (blocks(command, request.args) || isAnsweredLater(command)))
+    throw mustWait(`${command.fullName.replace('|', ' ').toUpperCase()} may have to wait for its reply`);
+  const reply = runner.run(request);
+  releaseRequest(request);
+  return reply;
+}
+
+/** Runs a call synchronously, and returns its result. */
+export function callNow(view: View, call: Call): unknown {
+  return resultOf(call, call.words === null ? null : runNow(view, requestOf(view, call)));
 }

@@ -59,17 +59,14 @@ export const BLOOM_COMMANDS: CommandSpec[] = [
   write('bf.reserve', -4, bfReserve, [double('error-rate'), integer('capacity'), EXPANSION, NONSCALING], {
     summary: 'Creates an empty Bloom filter.',
     complexity: 'O(1)',
-    result: "'OK'",
   }),
   write('bf.add', 3, bfAdd, [ITEM], {
     summary: 'Adds an item to a Bloom filter, and tells whether it was new.',
     complexity: ONE_ITEM,
-    result: 'boolean',
   }),
   write('bf.madd', -3, bfMadd, [several(ITEM)], {
     summary: 'Adds items to a Bloom filter, and tells which were new.',
     complexity: MANY_ITEMS,
-    result: '(boolean | Error)[]',
   }),
   write(
     'bf.insert',
@@ -82,30 +79,26 @@ export const BLOOM_COMMANDS: CommandSpec[] = [
     {
       summary: 'Adds items to a Bloom filter, which it creates with the given sizes if it does not exist.',
       complexity: MANY_ITEMS,
-      result: '(boolean | Error)[]',
     },
   ),
   read('bf.exists', 3, bfExists, [ITEM], {
     summary: 'Tells whether an item may have been added to a Bloom filter.',
     complexity: ONE_ITEM,
-    result: 'boolean',
   }),
   read('bf.mexists', -3, bfMexists, [several(ITEM)], {
     summary: 'Tells which items may have been added to a Bloom filter.',
     complexity: MANY_ITEMS,
-    result: 'boolean[]',
   }),
   read('bf.card', 2, bfCard, [], {
     summary: 'Returns the number of items that were new to a Bloom filter.',
     complexity: 'O(1)',
     since: '2.4.4',
-    result: 'number',
   }),
   read(
     'bf.info',
     -2,
     bfInfo,
     [optional(oneOf('fact', ...['CAPACITY', 'SIZE', 'FILTERS', 'ITEMS', 'EXPANSION'].map((word) => token(word))))],
-    { summary: 'Returns the sizes of a Bloom filter.', complexity: 'O(1)', result: 'Record<string, number | null>' },
+    { summary: 'Returns the sizes of a Bloom filter.', complexity: 'O(1)' },
   ),
 ];

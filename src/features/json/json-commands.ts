@@ -58,32 +58,6 @@ const KEY_AND_PATH = [KEY, optional(PATH)];
 const READ_KEY = oneKey(1, 'RO', 'access');
 const WRITTEN_KEY = oneKey(1, 'RW', 'access', 'update');
 
-/** A path with `$` gives an array, and a legacy path one value. */
-const PER_MATCH = 'number | null | (number | null)[]';
-const NUMBERS = '(number | bigint | null)[]';
-/** The types that the methods of `server.db` return. */
-const RESULTS: Readonly<Record<string, string | undefined>> = {
-  'json.get': 'S | null',
-  'json.mget': '(S | null)[]',
-  'json.arrpop': 'S | null | (S | null)[]',
-  'json.set': "'OK' | null",
-  'json.merge': "'OK' | null",
-  'json.mset': "'OK'",
-  'json.del': 'number',
-  'json.forget': 'number',
-  'json.clear': 'number',
-  'json.numincrby': NUMBERS,
-  'json.nummultby': NUMBERS,
-  'json.strlen': PER_MATCH,
-  'json.arrlen': PER_MATCH,
-  'json.objlen': PER_MATCH,
-  'json.arrindex': PER_MATCH,
-  'json.strappend': PER_MATCH,
-  'json.arrappend': PER_MATCH,
-  'json.arrinsert': PER_MATCH,
-  'json.arrtrim': PER_MATCH,
-};
-
 /** Returns a function that describes commands with these flags and this key. */
 function commandsWith(flags: FlagName[], key: KeySpec) {
   return (
@@ -99,7 +73,6 @@ function commandsWith(flags: FlagName[], key: KeySpec) {
       arguments: args,
       run: replyingErrors(run),
       complexity: 'O(N) for the N bytes of the values that the path visits',
-      result: RESULTS[name],
       ...details,
     });
 }

@@ -2,7 +2,7 @@
 import { helpCommand } from '../../commands/server/help-command.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import type { CommandDocArgument, FlagName, ResultType } from '../../engine/api/spec/spec.ts';
+import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
@@ -32,17 +32,7 @@ import {
   ftList,
 } from './definitions/define-indexes.ts';
 import { DEFAULT_TIMEOUT_MS, MAX_RESULTS, type QueryCommand, queryHandlers } from './search-call.ts';
-import {
-  AGGREGATE_ARGUMENTS,
-  AGGREGATE_RESULT,
-  CREATE_ARGUMENTS,
-  CURSOR_RESULT,
-  FIELDS,
-  INDEX,
-  INFO_RESULT,
-  SEARCH_ARGUMENTS,
-  SEARCH_RESULT,
-} from './search-syntax.ts';
+import { AGGREGATE_ARGUMENTS, CREATE_ARGUMENTS, FIELDS, INDEX, SEARCH_ARGUMENTS } from './search-syntax.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
@@ -70,7 +60,6 @@ function definer(
     isWrapped: true,
     runsOnClientThread: true,
     complexity: 'O(1); the keys are read in steps',
-    result: "'OK'",
     ...details,
   });
 }
@@ -81,13 +70,11 @@ function query(
   command: QueryCommand,
   summary: string,
   args: CommandDocArgument[],
-  result: ResultType,
   unknown = (index: string): string => `${index}: no such index`,
 ): CommandSpec {
   return family(name, '1.0.0', arity, ['readonly', 'module'], [], {
     summary,
     arguments: args,
-    result,
     reach: 'all',
     runsOnClientThread: true,
     complexity: 'O(N) for N documents, in steps',
@@ -104,7 +91,6 @@ function cursorCommand(
   run: DataHandler,
   summary: string,
   more: CommandDocArgument[],
-  result: ResultType,
 ): CommandSpec {
   return family(name, '1.1.0', arity, ['readonly', 'noscript', 'module'], [], {
     summary,
@@ -114,7 +100,6 @@ function cursorCommand(
     shardChoice: () => CURSOR_SHARD,
     runsOnClientThread: true,
     run: replyingErrors(run),
-    result,
   });
 }
 
@@ -167,31 +152,21 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     summary: 'Returns the names of all indexes, or the commands that create them.',
     complexity: 'O(N) for N indexes',
     arguments: [optionalToken('WITHCODE')],
-    result: { withcode: 'S[][][]', otherwise: 'S[]' },
     reach: 'all',
     run: replyingErrors(ftList),
   }),
-  query('ft.search', -3, ftSearch, 'Returns the documents that match a query.', SEARCH_ARGUMENTS, SEARCH_RESULT),
-  query(
-    'ft.info',
-    2,
-    ftInfo,
-    'Describes an index.',
-    [INDEX],
-    INFO_RESULT,
-    (index) => `Unknown index name: ${index} not found`,
-  ),
+  query('ft.search', -3, ftSearch, 'Returns the documents that match a query.', SEARCH_ARGUMENTS),
+  query('ft.info', 2, ftInfo, 'Describes an index.', [INDEX], (index) => `Unknown index name: ${index} not found`),
   query(
     'ft.aggregate',
     -3,
     ftAggregate,
     'Filters, groups and sorts the documents that match a query.',
     AGGREGATE_ARGUMENTS,
-    AGGREGATE_RESULT,
   ),
   container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
-    cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [COUNT_OPTION], CURSOR_RESULT),
-    cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', [], "'OK'"),
+    cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [COUNT_OPTION]),
+    cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', []),
     helpCommand(
       'FT.CURSOR',
       '1.1.0',
@@ -207,7 +182,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       ],
     ),
   ]),
-  query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')], 'S[]'),
+  query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
   container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
     family('get', '1.0.0', 3, ['module'], [], {
       summary: 'Returns options of search.',

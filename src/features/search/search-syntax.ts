@@ -1,8 +1,5 @@
-/**
- * The arguments and results of the search commands, for COMMAND DOCS, the help of clients, and the methods of
- * `server.db`.
- */
-import type { CommandDocArgument, ResultType } from '../../engine/api/spec/spec.ts';
+/** The arguments of the search commands, for COMMAND DOCS, the help of clients, and the methods of `server.db`. */
+import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
@@ -85,26 +82,3 @@ export const AGGREGATE_ARGUMENTS = [
   optional(block('cursor', token('WITHCURSOR'), COUNT_OPTION, option('MAXIDLE', integer('milliseconds')))),
   ...QUERY_OPTIONS,
 ];
-
-const resultsOf = (row: string): string =>
-  `{ total_results: number; results: { ${row}; values: [] }[]; attributes: []; format: 'STRING'; warning: [] }`;
-const HIT = 'id: S; score?: number; sortkey?: S | null';
-const ROWS = resultsOf('extra_attributes: Record<string, Reply<S>>');
-
-export const SEARCH_RESULT: ResultType = {
-  nocontent: resultsOf(HIT),
-  otherwise: resultsOf(`${HIT}; extra_attributes: Record<string, S>`),
-};
-export const CURSOR_RESULT = `[rows: ${ROWS}, cursorId: number]`;
-export const AGGREGATE_RESULT: ResultType = { withcursor: CURSOR_RESULT, otherwise: ROWS };
-
-const FIELD_INFO = '{ identifier: S; attribute: S; type: S; flags: S[]; [option: string]: Reply<S> }';
-export const INFO_RESULT = `{ ${[
-  'index_name: S',
-  "index_definition: { key_type: 'HASH' | 'JSON'; prefixes: S[]; default_score: number }",
-  `attributes: ${FIELD_INFO}[]`,
-  'num_docs: number',
-  'num_terms: number',
-  'hash_indexing_failures: number',
-  '[name: string]: Reply<S>',
-].join('; ')} }`;

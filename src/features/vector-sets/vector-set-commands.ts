@@ -39,7 +39,7 @@ const EFFORT = option('EF', integer('ef'));
 const LOOK_UP = 'O(log N) for N elements';
 const SCAN = 'O(N * D) for N elements of D dimensions';
 
-type Details = Pick<CommandSpec, 'summary' | 'complexity' | 'result'> & Partial<CommandSpec>;
+type Details = Pick<CommandSpec, 'summary' | 'complexity'> & Partial<CommandSpec>;
 
 function command(
   name: string,
@@ -88,81 +88,61 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
   command('vadd', -5, ['write', 'denyoom'], vadd, VADD_ARGUMENTS, {
     summary: 'Adds an element to a vector set, or replaces its vector.',
     complexity: 'O(D + log N) for N elements of D dimensions',
-    result: 'boolean',
   }),
   command('vrem', 3, ['write'], vrem, [ELEMENT], {
     summary: 'Removes an element from a vector set.',
     complexity: LOOK_UP,
-    result: 'boolean',
     freesOnly: true,
   }),
   command('vsetattr', 4, ['write', 'denyoom', 'fast'], vsetattr, [ELEMENT, text('attributes')], {
     summary: 'Sets the JSON attributes of an element. An empty text removes them.',
     complexity: LOOK_UP,
-    result: 'boolean',
   }),
   command('vsim', -4, ['readonly'], vsim, VSIM_ARGUMENTS, {
     summary: 'Returns the elements that are most similar to a vector or to an element.',
     complexity: SCAN,
-    result: {
-      withattribs: 'Record<string, S | null | [score: number, attributes: S | null]>',
-      withscores: 'Record<string, number>',
-      otherwise: 'S[]',
-    },
     steps: vsimSteps,
     runsOnClientThread: true,
   }),
   command('vlinks', -3, ['readonly'], vlinks, [ELEMENT, optionalToken('WITHSCORES')], {
     summary: 'Returns the nearest neighbours of an element, as the only layer of a graph.',
     complexity: SCAN,
-    result: { withscores: 'Record<string, number>[] | null', otherwise: 'S[][] | null' },
     steps: vlinksSteps,
     runsOnClientThread: true,
   }),
   command('vcard', 2, ['readonly', 'fast'], vcard, [], {
     summary: 'Returns the number of elements in a vector set.',
     complexity: 'O(1)',
-    result: 'number',
   }),
   command('vdim', 2, ['readonly', 'fast'], vdim, [], {
     summary: 'Returns the dimensions of the vectors in a set.',
     complexity: 'O(1)',
-    result: 'number',
   }),
   command('vinfo', 2, ['readonly', 'fast'], vinfo, [], {
     summary: 'Returns the sizes and options of a vector set.',
     complexity: 'O(1)',
-    result: 'Record<string, string | number> | null',
   }),
   command('vemb', -3, ['readonly', 'fast'], vemb, [ELEMENT, optionalToken('RAW')], {
     summary: 'Returns the vector of an element, as far as its quantization has kept it.',
     complexity: 'O(D + log N) for N elements of D dimensions',
-    result: {
-      raw: '[quantization: string, numbers: S, length: number, range?: number] | null',
-      otherwise: 'number[] | null',
-    },
   }),
   command('vgetattr', 3, ['readonly', 'fast'], vgetattr, [ELEMENT], {
     summary: 'Returns the attributes of an element.',
     complexity: LOOK_UP,
-    result: 'S | null',
   }),
   command('vismember', 3, ['readonly'], vismember, [ELEMENT], {
     summary: 'Tells whether a vector set has an element.',
     complexity: LOOK_UP,
-    result: 'boolean',
     since: '8.2.0',
   }),
   command('vrandmember', -2, ['readonly'], vrandmember, [optional(integer('count'))], {
     summary: 'Returns random elements of a vector set. With a negative count they may repeat.',
     complexity: 'O(M * log N) for M of N elements',
-    result: { count: 'S[]', otherwise: 'S | null' },
     tips: NONDETERMINISTIC,
   }),
   command('vrange', -4, ['readonly'], vrange, [text('start'), text('end'), optional(integer('count'))], {
     summary: 'Returns the elements of a vector set whose names are in a range, in their order.',
     complexity: 'O(M * log N) for M of N elements',
-    result: 'S[]',
     since: '8.4.0',
   }),
 ];

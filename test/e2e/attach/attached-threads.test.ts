@@ -39,7 +39,13 @@ test('a thread has all forms of calls, and needs no password', async () => {
     const isSame = [db.select(3).get('long') === long, (await db.async.select(3).get('long')) === long];
     return [await popped, message, refused, db.call('EVAL', 'return redis.call("GET", "n")', 0), isSame];
   });
-  expect(results).toEqual([['jobs', 'job'], { channel: 'news', message: 'hello' }, null, '1', [true, true]]);
+  expect(results).toEqual([
+    { key: 'jobs', element: 'job' },
+    { channel: 'news', message: 'hello' },
+    null,
+    '1',
+    [true, true],
+  ]);
   await expect(thread.run((db) => db.lrange('n', 0, -1))).rejects.toMatchObject({ code: 'WRONGTYPE' });
   await expect(thread.run((db) => db.call('BLPOP', 'jobs', 0))).rejects.toMatchObject({ code: 'SKEIN_MUST_WAIT' });
   await expect(thread.run((db) => db.select(99).get('n'))).rejects.toThrow('DB index is out of range');

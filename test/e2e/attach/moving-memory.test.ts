@@ -31,9 +31,9 @@ function read(db: Db, words: Int32Array, fillers: number, elements: number): voi
         throw new Error(`${keys[i]} has the value ${value}`);
     checkAll('the hash', db.hvals('hash'));
     checkAll('the list', db.lrange('list', 0, -1));
-    const scores = db.zrange('scores', 0, -1, { withscores: true }).map(([, score]) => score);
+    const scores = db.zrange('scores', 0, -1, { withscores: true }).map(({ score }) => score);
     checkAll('the sorted set', scores);
-    checkAll('the document', JSON.parse(String(db.jsonGet('document') ?? '[]')));
+    checkAll('the document', db.jsonGet<string[]>('document') ?? []);
     if (new Set(db.bfMexists('filter', 'a', 'b', 'c')).size !== 1) throw new Error('half a BF.MADD');
     Atomics.add(words, 1, 1);
   }
@@ -46,7 +46,7 @@ function writeStructures(db: Db, version: number): void {
   db.hset('hash', new Map(names.map((name) => [name, value])));
   db.multi().del('list').rpush('list', values).exec();
   db.zadd('scores', Object.fromEntries(names.map((name) => [name, version])));
-  db.jsonSet('document', '$', JSON.stringify(values));
+  db.jsonSet('document', '$', values);
   db.del('filter');
   db.bfMadd('filter', 'a', 'b', 'c');
 }

@@ -67,3 +67,24 @@ test.each([false, true])('with ownThread: %s', async (ownThread) => {
     }
   for (const socket of sockets) socket.close();
 });
+
+/** Moves 1 from a to b again and again, by reads and writes. Returns the sums that it has seen. */
+function transfer(db: Db, times: number): number[] {
+  const move = (): number =>
+    db.transaction((tx) => {
+      const [a, b] = [Number(tx.get('a')), Number(tx.get('b'))];
+      tx.set('a', a - 1);
+      tx.set('b', b + 1);
+      return a + b;
+    });
+  return [...new Set(Array.from({ length: times }, move))];
+}
+
+test('transactions of several threads on the same keys lose no change', async () => {
+  await using server = await createServer({ shards: 4, ownThread: true, port: false });
+  const threads = Array.from({ length: THREADS }, () => new TestThread(server.share()));
+  await Promise.all(threads.map((thread) => thread.run((db) => db.dbsize())));
+  const others = threads.map((thread) => thread.run(transfer, 500));
+  expect([transfer(server.db, 500), ...(await Promise.all(others))].flat()).toEqual([0, 0, 0, 0]);
+  expect(server.db.mget('a', 'b')).toEqual(['-2000', '2000']);
+});

@@ -4,11 +4,17 @@
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { ConnectionPool } from '../../../src/embedded/db/connection-pool.ts';
+import { createDb } from '../../../src/embedded/db/create-db.ts';
+import type { AsyncDb } from '../../../src/embedded/db/db-api.ts';
+import { methodCall, resultOf } from '../../../src/embedded/db/method-call.ts';
 import { allSignatures } from '../../../src/embedded/db/typed-methods.ts';
+import { exact, unchanged } from '../../../src/embedded/db/values/shapes.ts';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../src/embedded/program-api.ts';
 import { builtLibrary } from '../../support/built-library.ts';
@@ -34,6 +40,8 @@ type Methods = Record<string, (...given: unknown[]) => unknown>;
 
 let server: SkeinServer;
 let client: RespClient;
+/** It gives the replies of a socket in the form that shapes take. */
+let socketDb: AsyncDb;
 let payloads: Payloads;
 
 /** Returns a reply from the socket in the form of `comparable`. */
@@ -50,7 +58,10 @@ function expected(reply: Reply, asBuffers: boolean): unknown {
 }
 
 function comparable(value: unknown): unknown {
-  if (value instanceof Error) return { code: (value as { code?: string }).code, message: value.message };
+  if (value instanceof Error) {
+    const { code, result } = value as { code?: string; result?: unknown };
+    return result === undefined ? { code, message: value.message } : { code, result };
+  }
   if (Buffer.isBuffer(value)) return value.toString('latin1');
   if (Array.isArray(value)) return value.map(comparable);
   if (typeof value !== 'object' || value === null) return value;
@@ -77,6 +88,28 @@ async function throughSocket(words: Words, { inTransaction }: Form): Promise<Rep
   return queued instanceof ReplyError ? queued : (replies as Reply[])[0];
 }
 
+/**
+ * Returns what a call must give, in the form of `comparable`. A result that is not the reply itself gets its shape
+ * here, too. test/unit/embedded/db/values.test.ts checks the shapes themselves.
+ */
+async function expectedOf({ method, given, words }: MethodCall, form: Form): Promise<unknown> {
+  const signature = allSignatures().find(({ name }) => name === method);
+  const call = signature && methodCall(signature, given, form.asBuffers);
+  if (call === undefined || call.shape === exact || call.shape === unchanged) {
+    const reply = await throughSocket(words, form);
+    if (call?.shape === exact && typeof reply === 'bigint') return { code: 'SKEIN_OUT_OF_RANGE', result: reply };
+    return expected(reply, call?.wantsBuffers ?? form.asBuffers);
+  }
+  const db = call.wantsBuffers ? socketDb.buffers : socketDb;
+  const bytes = words.map((word) => Buffer.from(word, 'latin1'));
+  try {
+    const reply = form.inTransaction ? (await db.multi().call(bytes).exec())[0] : await db.call(bytes);
+    return comparable(resultOf(call, reply));
+  } catch (error) {
+    return comparable((error as Error).cause ?? error);
+  }
+}
+
 interface Form {
   asBuffers: boolean;
   isAsync: boolean;
@@ -95,7 +128,7 @@ function allData(): unknown[] {
   return Array.from({ length: DATABASES }, (_, number) => {
     const db = server.db.buffers.select(number);
     const keys = db.keys('*').sort(Buffer.compare);
-    return keys.map((key) => comparable([key, db.dump(key), db.pexpiretime(key)]));
+    return keys.map((key) => comparable([key, db.dump(key), db.call('PEXPIRETIME', key)]));
   });
 }
 
@@ -111,9 +144,9 @@ async function compare(setUp: Words[], calls: MethodCall[], choice: SeededChoice
   for (const [i, call] of calls.entries()) results.push(await throughDb(call, forms[i]));
   const data = allData();
   reset(setUp);
-  for (const [i, { words }] of calls.entries()) {
-    const reply = expected(await throughSocket(words, forms[i]), forms[i].asBuffers);
-    const line = words.join(' ').slice(0, 300);
+  for (const [i, call] of calls.entries()) {
+    const reply = await expectedOf(call, forms[i]);
+    const line = call.words.join(' ').slice(0, 300);
     if (!UNREPEATABLE.test(line)) expect(comparable(results[i]), line).toEqual(reply);
   }
   if (!calls.some(({ words }) => words[0] === 'SPOP')) expect(allData(), calls[0].words[0]).toEqual(data);
@@ -160,6 +193,11 @@ describe.each([
     server = await (await library()).createServer({ databases: DATABASES, shards: 2 });
     await server.clock.freeze();
     client = await RespClient.connect(server.port, 3);
+    const pool = new ConnectionPool(
+      () => connect(server.port, server.host),
+      () => new Error('The socket has closed'),
+    );
+    socketDb = createDb(Object.assign(pool, { run: () => expect.unreachable() })).async;
     payloads = {
       ...(await collectPayloads((words) => client.call(...words))),
       scriptSha: server.db.scriptLoad(SCRIPT),

@@ -1,9 +1,9 @@
 /**
  * Makes random calls of the typed methods of `server.db`, each together with the command that it must mean. The words
- * come straight from the command table, as the fuzzer's do, so they do not depend on the code that encodes the call.
+ * come straight from the description of the arguments, so they do not depend on the code that encodes the call.
  */
-import { isCount, isOpenBlock, nameInPair, type Signature } from '../../../src/embedded/db/signature.ts';
-import type { CommandDocArgument } from '../../../src/engine/api/spec/spec.ts';
+import { isCount, isOpenBlock, nameInPair, propertyOf, type Signature } from '../../../src/embedded/db/signature.ts';
+import type { MethodArgument } from '../../../src/embedded/db/values/method-arguments.ts';
 import { poolOf, valueFrom } from '../fuzz/argument-values.ts';
 import type { Payloads, Words } from '../fuzz/sample-keys.ts';
 import type { SeededChoice } from './seeded-choice.ts';
@@ -32,7 +32,7 @@ export class CallMaker {
   private readonly repeats: number;
   private readonly words: Words;
   /** What was chosen for each argument that occurs. */
-  private readonly values = new Map<CommandDocArgument, unknown>();
+  private readonly values = new Map<MethodArgument, unknown>();
 
   constructor(choice: SeededChoice, payloads: Payloads, signature: Signature, keys: readonly string[]) {
     this.choice = choice;
@@ -45,7 +45,7 @@ export class CallMaker {
 
   make(): MethodCall {
     const { signature, values } = this;
-    this.addAll(signature.command.spec.arguments ?? []);
+    this.addAll(signature.arguments);
     const given = signature.parameters.flatMap(({ argument }) => this.spelled(argument));
     const options = [...signature.options.values()].flatMap(({ name, argument }) => {
       // The option for a block whose first element has the word is a copy of that block.
@@ -59,24 +59,31 @@ export class CallMaker {
   }
 
   /** Returns the value of a parameter in one of the ways in which it can be written. */
-  private spelled(argument: CommandDocArgument): unknown[] {
+  private spelled(argument: MethodArgument): unknown[] {
     const value = this.values.get(argument);
     if (argument.multiple !== true || value === undefined || argument.type === 'oneof' || isOpenBlock(argument))
       return [value];
     const list = value as unknown[][];
-    if (this.choice.chance(0.5)) return [list];
+    if (argument.encoding !== undefined) return list;
+    const asObject = (parts: unknown[]) =>
+      Object.fromEntries(parts.map((one, i) => [propertyOf(argument.arguments![i]), one]));
+    // A score and its member cannot be an array.
+    const asList =
+      argument.type === 'block' && (nameInPair(argument) === 1 || this.choice.chance(0.3)) ? list.map(asObject) : list;
+    if (this.choice.chance(0.5)) return [asList];
     if (list.length === 1 || (this.signature.hasRest && argument.type !== 'block')) return list.flat();
     const nameAt = nameInPair(argument);
     // An object has each name once, and puts numeric names first.
     const names = new Set(
       list.map((pair) => pair[nameAt]).filter((name) => typeof name === 'string' && /^\D/.test(name)),
     );
-    if (nameAt < 0 || names.size < list.length) return [list];
+    const hasTextScore = nameAt === 1 && list.some(([score]) => typeof score !== 'number');
+    if (nameAt < 0 || hasTextScore || names.size < list.length) return [asList];
     return [Object.fromEntries(list.map((pair) => [pair[nameAt], pair[1 - nameAt]]))];
   }
 
   /** Returns the values of the arguments, without the counts. */
-  private addAll(all: readonly CommandDocArgument[]): unknown[] {
+  private addAll(all: readonly MethodArgument[]): unknown[] {
     const values: unknown[] = [];
     for (const [i, argument] of all.entries()) {
       if (!isCount(argument, all[i + 1])) values.push(this.add(argument, i > 0 && isCount(all[i - 1], argument)));
@@ -86,10 +93,13 @@ export class CallMaker {
     return values;
   }
 
-  private add(argument: CommandDocArgument, isCounted = false): unknown {
+  private add(argument: MethodArgument, isCounted = false): unknown {
     if (argument.optional && !isCounted && this.choice.chance(0.6)) return undefined;
     const token = argument.token === undefined ? [] : [argument.token];
-    if (!argument.multipleToken) this.words.push(...token);
+    if (argument.qualifies !== undefined) {
+      if (!/^(MAXLEN|MINID)$/.test(this.words.at(-2)!)) return undefined;
+      this.words.splice(-1, 0, ...token);
+    } else if (!argument.multipleToken) this.words.push(...token);
     const elements = Array.from({ length: argument.multiple ? this.repeats : 1 }, () => {
       if (argument.multipleToken) this.words.push(...token);
       return this.addElement(argument);
@@ -99,7 +109,7 @@ export class CallMaker {
     return value;
   }
 
-  private addElement(argument: CommandDocArgument): unknown {
+  private addElement(argument: MethodArgument): unknown {
     const { type, arguments: inner } = argument;
     if (type === 'pure-token') return true;
     if (type === 'block') {
@@ -114,12 +124,17 @@ export class CallMaker {
       return argument.multiple ? this.words.slice(start).map(asValue) : this.words[start];
     }
     const word = this.wordOf(argument);
+    if (argument.encoding !== undefined) {
+      const text = argument.encoding === 'attributes' ? `{"n":${word}}` : word;
+      this.words.push(text);
+      return JSON.parse(text);
+    }
     this.words.push(word);
     const isNumeric = type === 'integer' || type === 'unix-time' || type === 'double';
     return isNumeric && String(Number(word)) === word ? Number(word) : asValue(word);
   }
 
-  private wordOf(argument: CommandDocArgument): string {
+  private wordOf(argument: MethodArgument): string {
     const { choice, payloads } = this;
     const { fullName, spec } = this.signature.command;
     if (argument.type === 'key') return choice.one(this.keys);

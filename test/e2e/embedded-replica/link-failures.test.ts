@@ -96,14 +96,14 @@ test('a write that a new master lacks is reported, although its offset is reache
   await startReplica(next.port);
   next.db.set('key', 'x'.repeat(5000));
   proxy.hold('link');
-  const written = outcomeOf(db.async.incr('count'));
+  const written = outcomeOf(db.async.incrby('count', 1n));
   await waitUntil('the master has the write', () => master.db.get('count') === '1');
   // Its reply comes behind that of the write.
   await expect(db.async.incr('key')).rejects.toMatchObject({ code: 'ERR' });
   proxy.target = next.port;
   proxy.cut('link');
   proxy.release('link');
-  expect(await written).toMatchObject({ code: 'SKEIN_HISTORY_CHANGED', result: 1 });
+  expect(await written).toMatchObject({ code: 'SKEIN_HISTORY_CHANGED', result: 1n });
   await db.async.set('after', 1);
   expect([db.get('count'), next.db.get('after'), master.db.get('after')]).toEqual([null, '1', null]);
 });

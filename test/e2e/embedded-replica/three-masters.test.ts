@@ -98,7 +98,10 @@ for (const [name, command] of MASTERS)
       const popped = outcomeOf(db.async.blpop('jobs', 0));
       await waitUntil('the pop waits', async () => (await info(client, 'clients')).includes('blocked_clients:1'));
       await db.async.rpush('jobs', ['first', 'second']);
-      expect([await popped, db.lrange('jobs', 0, -1)]).toEqual([{ resolved: ['jobs', 'first'] }, ['second']]);
+      expect([await popped, db.lrange('jobs', 0, -1)]).toEqual([
+        { resolved: { key: 'jobs', element: 'first' } },
+        ['second'],
+      ]);
 
       const other = await startReplica(master.port);
       const messages = await other.db.async.subscribe('news');

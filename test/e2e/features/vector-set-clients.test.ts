@@ -56,13 +56,16 @@ test.skipIf(python === null).each(['2', '3'])('redis-py in RESP%s', async (resp)
 test.each([false, true])('server.db, with ownThread: %s', async (ownThread) => {
   await using embedded = await createServer({ port: false, ownThread });
   const { db } = embedded;
-  expect(db.vadd('v', 'east', { values: [2, 0], noquant: true, setattr: '{"n":1}' })).toBe(true);
+  expect(db.vadd('v', 'east', { values: [2, 0], noquant: true, setattr: { n: 1 } })).toBe(true);
   expect(db.vadd('v', 'north', { fp32: Buffer.from(Float32Array.of(0, 1).buffer), noquant: true })).toBe(true);
-  expect(db.vsim('v', { values: [0, 1], withscores: true })).toEqual({ north: 1, east: 0.5 });
+  expect(db.vsim('v', { values: [0, 1], withscores: true })).toEqual([
+    { value: 'north', score: 1 },
+    { value: 'east', score: 0.5 },
+  ]);
   expect(db.vsim('v', { ele: 'north', filter: '.n == 1' })).toEqual(['east']);
-  expect([db.vsim('none', { ele: 'a' }), db.vsim('none', { ele: 'a', withscores: true })]).toEqual([[], {}]);
+  expect([db.vsim('none', { ele: 'a' }), db.vsim('none', { ele: 'a', withscores: true })]).toEqual([[], []]);
   expect(db.vlinks('v', 'east')).toEqual([['north']]);
-  expect([db.vemb('v', 'east'), db.vgetattr('v', 'east'), db.vcard('v')]).toEqual([[2, 0], '{"n":1}', 2]);
+  expect([db.vemb('v', 'east'), db.vgetattr('v', 'east'), db.vcard('v')]).toEqual([[2, 0], { n: 1 }, 2]);
   expect(db.vrange('v', '-', '+')).toEqual(['east', 'north']);
   expect(db.vrem('v', 'east')).toBe(true);
   expect([db.vismember('v', 'east'), db.vrandmember('v')]).toEqual([false, 'north']);

@@ -136,12 +136,15 @@ test('the types of the package are complete', () => {
      await createServer({ maxmemorypolicy: 'noeviction' });
      // @ts-expect-error
      await createServer({ 'maxmemory-policy': 'none' });
-     const [count, text]: [number | bigint, Buffer | null] = server.db.buffers.multi().incr('n').get('k').exec();
+     const [count, text]: [number, Buffer | null] = server.db.buffers.multi().incr('n').get('k').exec();
      // @ts-expect-error
      server.db.blpop('list', 0);
      // @ts-expect-error
      server.db.set('k', 'v', { ttl: 1 });
-     console.log(count, text);
+     interface User { name: string; age?: number }
+     const user: User = { name: 'Ada' };
+     server.db.transaction((tx) => tx.hset('user', user)).result.toFixed();
+     console.log(10 - server.db.incr('n'), count, text);
      const { default: MemoryServer, ioredisOptions, nodeRedisOptions } = await import('skein-server');
      new (await import('ioredis')).Redis(ioredisOptions(server));
      (await import('redis')).createClient(await nodeRedisOptions(server));

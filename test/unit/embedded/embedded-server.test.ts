@@ -261,7 +261,7 @@ describe('helpers for application tests', () => {
       await one.restore(snapshot);
       await one.restore(await one.snapshot());
       expect(one.db.ftList()).toEqual(['all', 'später']);
-      for (const index of ['alias', 'später']) expect(one.db.ftSearch(index, 'word').total_results).toBe(1);
+      for (const index of ['alias', 'später']) expect(one.db.ftSearch(index, 'word').total).toBe(1);
     }
   });
 

@@ -112,13 +112,6 @@ export interface CommandDocArgument {
   arguments?: CommandDocArgument[];
 }
 
-/**
- * The type of a command's RESP3 reply as a JavaScript value, in TypeScript: `'S | null'`, `'[cursor: S, keys: S[]]'`.
- * `S` is a bulk string, and `Reply<S>` anything. If it depends on the arguments, there is a type for each option or
- * parameter of the method that changes it, in the order of their precedence, and last one under the name `otherwise`.
- */
-export type ResultType = string | Readonly<Record<string, string>>;
-
 /** All that a CommandSpec says of a command, except the functions that run it. */
 export interface CommandFacts {
   name: string;
@@ -139,11 +132,6 @@ export interface CommandFacts {
   summary: string;
   complexity: string;
   arguments?: CommandDocArgument[];
-  /**
-   * The type of its method's result in `server.db`, if it is a feature's command. Those of the core are in
-   * src/commands/command-results.ts.
-   */
-  result?: ResultType;
   tips?: string[];
   history?: [version: string, change: string][];
   deprecatedSince?: string;

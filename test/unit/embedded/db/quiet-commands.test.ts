@@ -155,7 +155,7 @@ test('each call serves a blocked client, and ends a watch', async () => {
     const popped = db.async.blpop(key, 0);
     await waitUntil('it waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
     db.rpush(key, 'x');
-    expect(await popped).toEqual([key, 'x']);
+    expect(await popped).toEqual({ key, element: 'x' });
     expect(db.watch(key, (multi) => db.rpush(key, 'x') && multi.del(key).exec())).toBe(null);
   }
 });
@@ -206,6 +206,24 @@ test('a journal that is switched on later has each call when it returns', async 
   for (const key of KEYS.slice(0, 20)) {
     db.rpush(key, 'x');
     expect(files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1')).join()).toContain(`${key}\r`);
+  }
+});
+
+test('beside a journal, GET goes the short way only when all that it could show is stored', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'skein-quiet-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  for (const appendfsync of ['everysec', 'always'] as const) {
+    await using server = await startInThisThread({ port: false, dir, appendfsync });
+    const { db } = server;
+    const [journal] = server['worker'].durability.journals;
+    await getOften(db, 'none');
+    for (const key of KEYS.slice(0, 20)) {
+      // The write runs at once, but is stored only at the end of the event loop's turn.
+      const set = db.async.set(key, appendfsync);
+      const stored = () => (appendfsync === 'always' ? journal.durable() : journal.written()) === journal.head();
+      expect([stored(), db.get(key), stored()]).toEqual([false, appendfsync, true]);
+      await set;
+    }
   }
 });
 

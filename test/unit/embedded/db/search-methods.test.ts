@@ -32,21 +32,18 @@ function expectResult<T>(result: T, expected: NoInfer<T>): void {
   expect(result).toEqual(expected);
 }
 
-const REST: { attributes: []; format: 'STRING'; warning: [] } = { attributes: [], format: 'STRING', warning: [] };
-
 test('ftSearch gives keys, fields, scores and distances', () => {
   expectResult(db.ftSearch('shoes', 'boot', { sortby: ['cost', 'DESC'], limit: [0, 1], return: ['name', 'cost'] }), {
-    ...REST,
-    total_results: 2,
-    results: [{ id: 'boot:3', extra_attributes: { name: 'Blue boots', cost: '30' }, values: [] }],
+    total: 2,
+    documents: [{ id: 'boot:3', value: { name: 'Blue boots', cost: '30' } }],
   });
   const options = { nocontent: true, withscores: true, withsortkeys: true, sortby: 'cost' } as const;
-  expectResult(db.ftSearch('shoes', 'grüne', options).results, [
-    { id: 'shoe:1', score: expect.any(Number), sortkey: '#20', values: [] },
+  expectResult(db.ftSearch('shoes', 'grüne', options).documents, [
+    { id: 'shoe:1', score: expect.any(Number), sortkey: '#20', value: {} },
   ]);
   const nearest = { params: { v: blobOf([0, 3]), k: 1 }, return: ['d', 'look'], dialect: 2 };
-  expectResult(db.buffers.ftSearch('shoes', '*=>[KNN $k @look $v AS d]', nearest).results, [
-    { id: Buffer.from('boot:2'), extra_attributes: { d: Buffer.from('4'), look: blobOf([0, 1]) }, values: [] },
+  expectResult(db.buffers.ftSearch('shoes', '*=>[KNN $k @look $v AS d]', nearest).documents, [
+    { id: Buffer.from('boot:2'), value: { d: Buffer.from('4'), look: blobOf([0, 1]) } },
   ]);
   expect(() => db.ftSearch('shoes', '@cost:[')).toThrow('Syntax error');
 });
@@ -60,18 +57,17 @@ test('ftAggregate takes steps, and gives rows or a cursor', async () => {
   const params = { min: 15 };
   const all = db.ftAggregate('shoes', '*', steps, { params });
   expectResult(all, {
-    ...REST,
-    total_results: 2,
+    total: 2,
     results: [
-      { extra_attributes: { city: 'Oslo', costs: ['20'] }, values: [] },
-      { extra_attributes: { city: 'Rome', costs: ['30'] }, values: [] },
+      { city: 'Oslo', costs: ['20'] },
+      { city: 'Rome', costs: ['30'] },
     ],
   });
   const open = () => db.async.ftAggregate('shoes', '*', steps, { params, withcursor: true, count: 1 });
-  const [first, id] = await open();
+  const first = await open();
   expectResult(first.results, [all.results[0]]);
-  expectResult(db.ftCursorRead('shoes', id), [{ ...all, results: [all.results[1]] }, 0]);
-  expectResult(db.ftCursorDel('shoes', (await open())[1]), 'OK');
+  expectResult(db.ftCursorRead('shoes', first.cursor), { ...all, results: [all.results[1]], cursor: 0 });
+  expectResult(db.ftCursorDel('shoes', (await open()).cursor), 'OK');
 });
 
 test('ftInfo and ftTagvals describe an index', () => {
@@ -84,5 +80,18 @@ test('ftInfo and ftTagvals describe an index', () => {
 
 test('a query in a transaction sees the writes before it', () => {
   const [, found] = db.multi().hset('shoe:4', 'city', 'Bern').ftSearch('shoes', '@city:{bern}').del('shoe:4').exec();
-  expectResult(found.results, [{ id: 'shoe:4', extra_attributes: { city: 'Bern' }, values: [] }]);
+  expectResult(found.documents, [{ id: 'shoe:4', value: { city: 'Bern' } }]);
+});
+
+test('a hit has its JSON document as a value, and the matching write accepts a hit', () => {
+  const user = { name: 'Ada', id: 2n ** 60n, tags: ['a'] };
+  db.ftCreate('users', [['$.name', 'AS', 'name', 'TEXT']], { on: 'JSON', prefix: 'user:' });
+  db.jsonSet('user:1', '$', user);
+  const { documents } = db.ftSearch<typeof user>('users', 'ada');
+  expectResult(documents, [{ id: 'user:1', value: user }]);
+  db.jsonSet('copy', '$', documents[0].value);
+  expect(db.jsonGet('copy')).toEqual(user);
+  db.hset('shoe:5', { name: 'sandal', $: 'no JSON' });
+  db.hset('fields', db.ftSearch<Record<string, string>>('shoes', 'sandal').documents[0].value);
+  expect(db.hgetall('fields')).toEqual({ name: 'sandal', $: 'no JSON' });
 });

@@ -51,7 +51,7 @@ describe('values', () => {
     db.set(new Uint8Array([0, 255]), Buffer.from([200, 13, 10]));
     expect(db.buffers.get(Buffer.from([0, 255]))).toEqual(Buffer.from([200, 13, 10]));
     expect(db.incrby('n', 2 ** 53 - 1)).toBe(2 ** 53 - 1);
-    expect(db.incr('n')).toBe(2n ** 53n);
+    expect(db.incrby('n', 1n)).toBe(2n ** 53n);
     expect(db.decrby('m', 2n ** 62n)).toBe(-(2n ** 62n));
     db.zadd('z', { low: -Infinity, high: Infinity });
     expect(db.zmscore('z', 'low', 'high')).toEqual([-Infinity, Infinity]);
@@ -107,10 +107,7 @@ describe('values', () => {
     expect((await db.async.smembers('s')).length).toBe(members.length);
     db.zadd('z', 1.5, 'a');
     db.hset('h', new Map([['f', 'v']]));
-    expect([...db.zscanIterator('z'), ...db.hscanIterator('h')]).toEqual([
-      ['a', 1.5],
-      ['f', 'v'],
-    ]);
+    expect([...db.zscanIterator('z'), ...db.hscanIterator('h')]).toEqual([{ value: 'a', score: 1.5 }, ['f', 'v']]);
     expect(await Array.fromAsync(db.async.scanIterator({ type: 'hash' }))).toEqual(['h']);
   });
 
@@ -171,9 +168,9 @@ describe('limits', () => {
         throw error;
       }
     };
-    expect(atStackEnd(() => db.jsonSet('j', '$', deep))).toBe('OK');
+    expect(atStackEnd(() => db.call('JSON.SET', 'j', '$', deep))).toBe('OK');
     expect(atStackEnd(() => db.copy('j', 'copy'))).toBe(1);
-    expect(atStackEnd(() => db.jsonMerge('copy', '$', deep.replace('1', '2')))).toBe('OK');
+    expect(atStackEnd(() => db.call('JSON.MERGE', 'copy', '$', deep.replace('1', '2')))).toBe('OK');
     expect(atStackEnd(() => db.del('j', 'copy'))).toBe(2);
   });
 
@@ -445,7 +442,7 @@ describe('what has to wait', () => {
     await blockedClients(db, 2);
     controller.abort('enough');
     await db.async.rpush('list', 'x');
-    expect([await aborted, await served]).toEqual(['enough', ['list', 'x']]);
+    expect([await aborted, await served]).toEqual(['enough', { key: 'list', element: 'x' }]);
   });
 
   test('a subscription ends with its loop, its signal or the server', async () => {
@@ -459,7 +456,7 @@ describe('what has to wait', () => {
     for await (const { message } of left) if (message.equals(Buffer.from('hello'))) break;
     controller.abort('enough');
     await expect(Array.fromAsync(aborted)).rejects.toBe('enough');
-    expect(db.pubsubNumsub('b')).toEqual(['b', 1]);
+    expect(db.pubsubNumsub('b')).toEqual({ b: 1 });
     await server.close();
     await expect(Array.fromAsync(last)).rejects.toEqual(withCode('SKEIN_SERVER_CLOSED'));
   });

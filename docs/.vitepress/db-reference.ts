@@ -1,0 +1,64 @@
+/**
+ * Writes the reference of `server.db` from the command table and the package's types: `npx node
+ * docs/.vitepress/db-reference.ts > docs/reference/db.md`. It is committed, so that the package has it, too.
+ */
+import { readFileSync } from 'node:fs';
+import { roleInTransaction } from '../../src/embedded/db/command-forms.ts';
+import { alwaysBlocks, optionsType, overloadsOf } from '../../src/embedded/db/command-types.ts';
+import type { Signature } from '../../src/embedded/db/signature.ts';
+import { allSignatures } from '../../src/embedded/db/typed-methods.ts';
+import { anchorOf } from './links.ts';
+import { escaped, GROUP_TITLES, nameOf } from './references.ts';
+
+const INTRODUCTION = `# Methods of db
+
+All methods of \`server.db\`, which [Redis as a library](../guide/library.md) explains. This page is generated from the server's table of commands.
+
+\`S\` is \`string\`, and under \`db.buffers\` it is \`Buffer\`. \`db.async\` has the same methods with promises, and \`db.multi()\` collects them.
+See also [the other members](#the-database-object) and [the types](#types-of-values).`;
+
+const code = (lines: readonly string[]): string => ['```ts', ...lines, '```'].join('\n');
+
+function methodEntry(signature: Signature): string[] {
+  const { name, command } = signature;
+  const { summary, replacedBy } = command.spec;
+  const overloads = overloadsOf(signature).exact.map(({ head, result }) => `${name}${head}: ${result}`);
+  const notes = [
+    replacedBy === undefined ? '' : `**Deprecated.** Use ${replacedBy}.`,
+    alwaysBlocks(signature) ? 'Only in `db.async`.' : '',
+    !alwaysBlocks(signature) && roleInTransaction(command) === null ? 'Not in `db.transaction()`.' : '',
+  ];
+  return [
+    `### ${name}`,
+    [`\`${nameOf(command)}\`: ${escaped(summary)}`, ...notes].filter((text) => text !== '').join(' '),
+    code([...overloads, optionsType(signature)].filter((line) => line !== '')),
+  ];
+}
+
+/** Returns the declarations of a file in src/embedded/db, from the comment that begins with `first`. */
+function declarations(file: string, first: string): string {
+  const text = readFileSync(new URL(`../../src/embedded/db/${file}`, import.meta.url), 'utf8');
+  const start = text.indexOf(`/**\n * ${first}`);
+  if (start < 0) throw new Error(`${file} has no comment that begins with "${first}"`);
+  return code([
+    text
+      .slice(start)
+      .replaceAll(/^export /gm, '')
+      .trimEnd(),
+  ]);
+}
+
+/** Returns the whole text of docs/reference/db.md. */
+export function dbReference(): string {
+  const all = allSignatures().toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const sections = Object.entries(GROUP_TITLES).flatMap(([group, title]) => {
+    const methods = all.filter(({ command }) => command.spec.group === group);
+    const links = methods.map(({ name }) => `[${name}](#${anchorOf(name)})`);
+    return methods.length === 0 ? [] : [`## ${title}`, links.join(' · '), ...methods.flatMap(methodEntry)];
+  });
+  const database = ['## The database object', declarations('db-api.ts', 'The data of a server')];
+  const types = ['## Types of values', declarations('values/value-types.ts', 'A key, a value')];
+  return `${[INTRODUCTION, ...sections, ...database, ...types].join('\n\n')}\n`;
+}
+
+if (import.meta.main) process.stdout.write(dbReference());

@@ -1,0 +1,76 @@
+/** Calls that run as one request between MULTI and EXEC, for `multi()` and `transaction()`. */
+import { isNativeError } from 'node:util/types';
+import { COMMANDS } from '../../features/list.ts';
+import { isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
+import { type Call, resultOf } from './method-call.ts';
+import { Request } from './request.ts';
+import { checkCallable } from './typed-methods.ts';
+import { addressed, type View } from './view.ts';
+
+/** It runs once, and must not run after `add` has thrown. */
+export class CallBatch {
+  private readonly request = new Request();
+  private readonly calls: Call[] = [];
+  /** True if one of its commands has no synchronous form. */
+  private isAnsweredLater = false;
+
+  constructor() {
+    this.request.addCommand(['MULTI']);
+  }
+
+  add(call: Call): void {
+    const { request } = this;
+    this.calls.push(call);
+    if (call.words === null) return;
+    request.addCommand(call.words);
+    const command = COMMANDS.lookupOwn(request.args);
+    checkCallable(command);
+    request.writes ||= command !== null && mayWrite(command);
+    request.wantsBuffers ||= call.wantsBuffers;
+    this.isAnsweredLater ||= command !== null && isAnsweredLater(command);
+  }
+
+  /** Returns the whole request. */
+  finish(view: View): Request {
+    this.request.addCommand(['EXEC']);
+    return addressed(this.request, view, this.request.wantsBuffers);
+  }
+
+  /** Runs the calls synchronously. See `resultsOf`. */
+  runNow(view: View): unknown[] | null {
+    if (this.isAnsweredLater) throw mustWait('another thread answers one of its commands');
+    return this.resultsOf(view.runner.run(this.finish(view)));
+  }
+
+  /** Returns the result or the error of each call for the reply of EXEC, or null if nothing has run. */
+  resultsOf(reply: unknown): unknown[] | null {
+    if (reply === null) return null;
+    let next = 0;
+    return this.calls.map((call) => {
+      const own = call.words === null ? null : (reply as unknown[])[next++];
+      if (isNativeError(own)) return own;
+      try {
+        const result = resultOf(call, own);
+        return this.request.wantsBuffers && !call.wantsBuffers ? withText(result) : result;
+      } catch (error) {
+        return error;
+      }
+    });
+  }
+}
+
+/** Replaces the Buffers in a result by strings. */
+function withText(result: unknown): unknown {
+  if (Buffer.isBuffer(result)) return result.toString();
+  if (typeof result !== 'object' || result === null) return result;
+  const parts = result as Record<string, unknown>;
+  for (const name of Object.keys(parts)) parts[name] = withText(parts[name]);
+  return result;
+}
+
+/** Returns the results. If a command has failed, throws its error with all `results`, because the others have run. */
+export function checkedResults(results: unknown[] | null): unknown[] | null {
+  const failure = results?.find(isNativeError);
+  if (failure === undefined) return results;
+  throw Object.defineProperty(failure, 'results', { value: results });
+}

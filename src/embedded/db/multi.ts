@@ -1,0 +1,57 @@
+/** `db.multi()`: collects commands, and runs them at `exec`. */
+import { atCaller, skeinError } from '../errors.ts';
+import { CallBatch } from './call-batch.ts';
+import { type Call, methodCall, wordsCall } from './method-call.ts';
+import { addMethods } from './typed-methods.ts';
+
+/** The class behind Multi. After `exec`, or after a call that has thrown, all methods throw SKEIN_INVALID_STATE. */
+export class QueuedCommands {
+  readonly #batch = new CallBatch();
+  readonly #wantsBuffers: boolean;
+  readonly #run: (batch: CallBatch) => unknown;
+  /** False after `exec`, and after a command could not be added: the rest must not run without it. */
+  #isOpen = true;
+
+  /** `run` returns the result of `exec`. */
+  constructor(wantsBuffers: boolean, run: (batch: CallBatch) => unknown) {
+    addMethods(
+      QueuedCommands,
+      (signature) =>
+        function method(...given) {
+          return this.#add(() => methodCall(signature, given, this.#wantsBuffers), method);
+        },
+    );
+    this.#wantsBuffers = wantsBuffers;
+    this.#run = run;
+  }
+
+  call(...words: unknown[]): this {
+    return this.#add(() => wordsCall(words, this.#wantsBuffers), QueuedCommands.prototype.call);
+  }
+
+  exec(): unknown {
+    try {
+      this.#close();
+      return this.#run(this.#batch);
+    } catch (error) {
+      throw atCaller(error, QueuedCommands.prototype.exec);
+    }
+  }
+
+  #add(makeCall: () => Call, method: CallableFunction): this {
+    try {
+      this.#close();
+      this.#batch.add(makeCall());
+    } catch (error) {
+      throw atCaller(error, method);
+    }
+    this.#isOpen = true;
+    return this;
+  }
+
+  #close(): void {
+    if (!this.#isOpen)
+      throw skeinError('SKEIN_INVALID_STATE', 'This transaction has run, or one of its calls has failed');
+    this.#isOpen = false;
+  }
+}
