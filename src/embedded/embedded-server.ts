@@ -10,7 +10,7 @@
 import type { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
-import { addressText, reachableHost } from '../env/addresses.ts';
+import { reachableHost } from '../env/addresses.ts';
 import { FEATURES } from '../features/list.ts';
 import { Args } from '../resp/args.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
@@ -28,13 +28,18 @@ import type { Db } from './db/db-api.ts';
 import { LocalRunner } from './db/local-runner.ts';
 import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
-import { noPortError, skeinError } from './errors.ts';
+import { skeinError } from './errors.ts';
+import { Door } from './join/door.ts';
+import type { Place } from './join/door-path.ts';
+import { openDirectory, placeOf } from './join/open-directory.ts';
+import type { ExplicitSettings } from './join/shared-settings.ts';
 import { KeptKeys, keepKeys, putKeys } from './kept-keys.ts';
 import { LocalWorker } from './local-worker.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import type { ReplicaMemory } from './replica/link-view.ts';
 import { awaitFirstSync, Replica, runnerFor } from './replica/replica.ts';
 import { type ReplicaPlan, replicaPlanOf } from './replica/replica-options.ts';
+import { inspectBriefly, urlOf } from './server-address.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
@@ -49,13 +54,32 @@ export async function createServer(options: ServerOptions = {}): Promise<SkeinSe
   try {
     checkOptionTypes(options);
     checkThreadsAllowed(options);
-    const server = await (options.ownThread === true ? startThread(options) : startInThisThread(options));
+    const server = await startOrJoin(options);
     if (server.replica !== null && options.replica?.waitForSync !== false) await awaitFirstSync(server);
     warnIfUnwatched(server);
+    inspectBriefly(server);
     return server;
   } catch (error) {
     throw startError(error);
   }
+}
+
+function startOrJoin(options: ServerOptions): Promise<SkeinServer> {
+  const start = (place?: Place): Promise<SkeinServer> =>
+    options.ownThread === true ? startThread(options, place) : startInThisThread(options, { place });
+  if (options.dir === undefined) return start();
+  const { loaded } = parseOptions(options);
+  const place = placeOf(loaded);
+  return place === null ? start() : openDirectory(place, loaded, options, () => start(place));
+}
+
+function parseOptions(options: ServerOptions, inherited?: ExplicitSettings) {
+  const { log = () => {}, ownThread: _, ownerTimeout: __, clock, replica, ...given } = options;
+  const plan = replicaPlanOf(given, replica);
+  const settings = plan?.settings ?? given;
+  const follows = followsFakeTimers(clock);
+  const loaded = settingsOf(settings.port === false ? { ...settings, port: 0 } : settings, inherited);
+  return { log, plan, follows, loaded, wantsFreePort: loaded.values.get('port') === 0 && settings.port !== false };
 }
 
 /**
@@ -67,26 +91,29 @@ export interface OwnOptions {
   clock?: SharedClock;
   /** See Host.letsProcessEnd. */
   letsProcessEnd?: boolean;
+  /** The journal whose owner the server is, so that others can join it. The caller holds that lock. */
+  place?: Place;
+  /** The settings of the last owner. */
+  inherited?: ExplicitSettings;
 }
 
 /** @internal */
 export async function startInThisThread(options: ServerOptions, own: OwnOptions = {}): Promise<EmbeddedServer> {
-  const { log = () => {}, ownThread: _, clock, replica, ...given } = options;
-  const plan = replicaPlanOf(given, replica);
-  const settings = plan?.settings ?? given;
-  const follows = followsFakeTimers(clock);
-  const loaded = settingsOf(settings.port === false ? { ...settings, port: 0 } : settings);
+  const { log, plan, follows, loaded, wantsFreePort } = parseOptions(options, own.inherited);
   const host = new EmbeddedHost(log, own.clock);
   host.letsProcessEnd = own.letsProcessEnd === true;
   host.isPrompt = follows;
   const worker = new LocalWorker(host);
+  const door = own.place === undefined ? null : new Door(own.place, loaded, host);
   try {
+    await door?.open();
     const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
     claimUnixSocket(acceptor);
-    if (loaded.values.get('port') === 0 && settings.port !== false) await acceptor.listeners.openFreePort();
+    if (wantsFreePort) await acceptor.listeners.openFreePort();
     // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
+    door?.serve({ server, acceptor, worker: worker.thread! });
     if (follows) server.clock.followFakeTimers(host.closed);
     return server;
   } catch (error) {
@@ -170,11 +197,12 @@ export class EmbeddedServer implements SkeinServer {
     return this.readAddress().host;
   }
 
+  get password(): string {
+    return this.readAddress().password;
+  }
+
   get url(): string {
-    const { host, port, password } = this.readAddress();
-    if (port === 0) throw noPortError();
-    const user = password === '' ? '' : `:${encodeURIComponent(password)}@`;
-    return `redis://${user}${addressText(host, port)}`;
+    return urlOf(this.host, this.port, this.password);
   }
 
   private get running(): WorkerThread {

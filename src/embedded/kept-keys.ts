@@ -10,6 +10,7 @@ import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { Definition } from '../storage/keyspace/definitions.ts';
 import { NO_EXPIRY } from '../storage/keyspace/entry.ts';
+import { isSessionKey } from '../storage/keyspace/own-keys.ts';
 import { EXACT_DIALECT } from '../storage/keyspace/rdb/dialects.ts';
 import { payloadOf } from '../storage/keyspace/rdb/rdb-payload.ts';
 import { type DirectCommand, runDirectly } from './direct-commands.ts';
@@ -81,8 +82,10 @@ export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
         space.forEach(db, (h) => {
           const expiry = space.expiryOf(h);
           if (expiry !== NO_EXPIRY && expiry <= nowMs) return;
-          layout.push(db);
           space.key(h);
+          // An old record of CLIENT ONCE would let a request run again.
+          if (isSessionKey(space.kBuf, space.kStart, space.kEnd)) return;
+          layout.push(db);
           add(Buffer.from(space.kBuf.subarray(space.kStart, space.kEnd)));
           // The lifetime is relative, so the restored key lives as long as it has left now.
           add(Buffer.from(String(expiry === NO_EXPIRY ? 0 : expiry - nowMs)));

@@ -16,6 +16,11 @@ export interface ServerOptions extends ServerSettings {
    * replace `Date`, and is the system's otherwise. Default: 'system'.
    */
   clock?: 'system' | 'fake-timers';
+  /**
+   * If another process has opened `dir` first: the ms for which it may be silent, because its event loop is blocked,
+   * before calls fail. Default: 5000.
+   */
+  ownerTimeout?: number;
   /** How a server with `replicaof` waits for its master. */
   replica?: ReplicaOptions;
 }

@@ -16,6 +16,7 @@ import { randomHex } from '../env/random.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../env/runtime.ts';
 import { NO_DIRECTORY_PREFIX } from '../server/persistence/data-directory.ts';
 import { skeinError } from './errors.ts';
+import type { ExplicitSettings } from './join/shared-settings.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 /** The defaults that differ from those of a server without a configuration file. With them, nothing is written. */
@@ -49,8 +50,11 @@ export function isForRaft(name: string): boolean {
   return name.startsWith('raft');
 }
 
-/** Returns the settings for these options. Throws TypeError if an option is unknown or has a bad value. */
-export function settingsOf(options: ServerSettings): LoadedSettings {
+/**
+ * Returns the settings for these options, and for those that the last owner of the directory had. Throws TypeError if
+ * an option is unknown or has a bad value.
+ */
+export function settingsOf(options: ServerSettings, inherited: ExplicitSettings = []): LoadedSettings {
   const values = new Map<SettingName, SettingValue>();
   for (const { name, defaultWithoutFile, defaultValue } of SETTINGS)
     values.set(name, defaultWithoutFile ?? defaultValue);
@@ -71,6 +75,11 @@ export function settingsOf(options: ServerSettings): LoadedSettings {
       values.set(setting.name, parse(setting, value, values));
       if (given === options) locations.set(setting.name, [`option ${name}`]);
     }
+  for (const [name, value] of inherited) {
+    if (!values.has(name)) throw skeinError('SKEIN_INVALID_OPTION', `This version lacks the owner's setting ${name}`);
+    values.set(name, value);
+    locations.set(name, [`option ${name}`]);
+  }
   const [secretError] = readSecretFiles(values, (path) => readFileSync(path));
   if (secretError !== undefined) throw skeinError('SKEIN_INVALID_OPTION', secretError);
   if (values.get('cluster-enabled') === 1)

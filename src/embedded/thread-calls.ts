@@ -3,6 +3,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { errorToSend, type SentError } from './errors.ts';
+import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions } from './program-api.ts';
 import { SharedClock } from './shared-clock.ts';
@@ -26,6 +27,8 @@ export type ToThread =
 /** What the thread gets at its start. */
 export interface ThreadData {
   options: ServerOptions;
+  /** See OwnOptions. */
+  place: Place | undefined;
   wantsLog: boolean;
   /** See SharedClock.memory. */
   clock: SharedArrayBuffer;
@@ -40,7 +43,7 @@ export type FromThread =
   | { kind: 'log'; line: string };
 
 /** Runs a server in this thread. The thread ends with it. */
-export async function serveProgram(port: MessagePort, { options, wantsLog, clock }: ThreadData): Promise<void> {
+export async function serveProgram(port: MessagePort, { options, place, wantsLog, clock }: ThreadData): Promise<void> {
   const send = (message: FromThread): void => port.postMessage(message);
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
   const end = (error: unknown): void => {
@@ -51,7 +54,7 @@ export async function serveProgram(port: MessagePort, { options, wantsLog, clock
   };
   let server: EmbeddedServer;
   try {
-    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock) });
+    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock), place });
   } catch (error) {
     return end(error);
   }

@@ -14,6 +14,7 @@ import { serverClosed } from './attach/server-link.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { noPortError, receivedError, skeinError } from './errors.ts';
+import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { attachedReplica, type Replica, runnerFor } from './replica/replica.ts';
@@ -22,19 +23,22 @@ import { SharedClock } from './shared-clock.ts';
 import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
 
 /** The stack size, as in the threads of the program `skein`: scripts may nest 20,000 calls. */
-const STACK_MB = 32;
+export const STACK_MB = 32;
 
 const HAS_ENDED = skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
 
 type Started = Extract<FromThread, { kind: 'started' }>;
 
-/** Starts a server in a new thread. Rejects as createServer does. */
-export async function startThread({ log, ownThread: _, clock, ...options }: ServerOptions): Promise<SkeinServer> {
+/** Starts a server in a new thread. Rejects as createServer does. See OwnOptions for `place`. */
+export async function startThread(
+  { log, ownThread: _, clock, ...options }: ServerOptions,
+  place?: Place,
+): Promise<SkeinServer> {
   const follows = followsFakeTimers(clock);
   const time = new SharedClock();
   const thread = newThread('embedded', {
     name: 'skein',
-    workerData: { options, wantsLog: log !== undefined, clock: time.memory } satisfies ThreadData,
+    workerData: { options, place, wantsLog: log !== undefined, clock: time.memory } satisfies ThreadData,
     trackUnmanagedFds: false,
     resourceLimits: { stackSizeMb: STACK_MB },
   });
@@ -45,7 +49,7 @@ export async function startThread({ log, ownThread: _, clock, ...options }: Serv
 }
 
 /** Deno gives a port that a thread has sent only the methods of the web. */
-function addOnMethod(port: MessagePort): void {
+export function addOnMethod(port: MessagePort): void {
   port.on ??= (event: string, listener: (value: never) => void) => {
     port.addEventListener(event, listener as () => void);
     port.start();

@@ -107,7 +107,8 @@ export function fileIdentity(path: string): string {
   }
 }
 
-function hasCode(error: unknown, ...codes: string[]): boolean {
+/** Returns true for the failure of a system call with one of these codes. */
+export function hasCode(error: unknown, ...codes: string[]): boolean {
   return isSystemError(error) && codes.includes(error.code ?? '');
 }
 
@@ -240,12 +241,20 @@ class Claims implements FileLock {
   }
 
   private addressOf(file: string): string {
-    const path = join(this.directory, file);
-    if (Buffer.byteLength(path) <= MAX_ADDRESS_BYTES) return path;
-    // Without /proc, every claim would look dead.
-    if (fs.existsSync(`/proc/self/fd/${this.fd}`)) return `/proc/self/fd/${this.fd}/${file}`;
+    const address = socketAddress(this.directory, this.fd, file);
+    if (address !== null) return address;
     throw new LockError(`${this.directory} cannot be locked, because its path is too long for a system without /proc`);
   }
+}
+
+/**
+ * Returns an address for the socket `file` in a directory, or null if its path is too long. `fd` is that directory, and
+ * must stay open while the address is used.
+ */
+export function socketAddress(directory: string, fd: number, file: string): string | null {
+  const path = join(directory, file);
+  if (Buffer.byteLength(path) <= MAX_ADDRESS_BYTES) return path;
+  return fs.existsSync(`/proc/self/fd/${fd}`) ? `/proc/self/fd/${fd}/${file}` : null;
 }
 
 /**

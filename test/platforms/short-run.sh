@@ -8,6 +8,7 @@ BOTH=(
   test/e2e/server/any-platform.test.ts
 )
 WINE=(
+  test/e2e/directory/owner-kills.test.ts
   test/e2e/server/first-steps.test.ts
   test/unit/env/files.test.ts
 )

@@ -39,6 +39,10 @@ const LONG_RUNS: NamedRuns = {
     'eight processes in different namespaces race for one directory, through OWNER_KILLS (1,000) kills of its owner',
     `OWNER_KILLS=\${OWNER_KILLS:-1000} ${vitest('e2e/directory/directory-race')}`,
   ],
+  'owner-kills': [
+    'four workers of node:cluster count on one directory, through OWNER_KILLS (200) kills of its owner',
+    `OWNER_KILLS=\${OWNER_KILLS:-200} ${vitest('e2e/directory/owner-kills')}`,
+  ],
   race: [
     'concurrent clients under the checkers',
     `CHURN_THREADS=100 MOVES=10000 RACE_ROUNDS=210 RACE_TRANSACTIONS=100000 HUNT_SECONDS=120 ${vitest('e2e/checkers')}`,

@@ -62,6 +62,8 @@ export function connectorClass(open: () => Duplex | Promise<Duplex>): IoredisOpt
  * for `process.nextTick`, which Jest's fake timers hold back.
  */
 function asConnectingSocket(stream: Duplex): Duplex {
+  // A server that has joined another process gives a real socket.
+  if ('connecting' in stream) return stream;
   // There is no network to tune, no connecting that could time out, and no handle that keeps the process alive.
   const same = (): Duplex => stream;
   const methods = { setNoDelay: same, setKeepAlive: same, setTimeout: same, ref: same, unref: same };

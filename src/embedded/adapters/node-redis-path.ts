@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import type { NodeRedisOptions, SkeinServer } from '../program-api.ts';
+import { relay } from './relay.ts';
 
 type Server = Pick<SkeinServer, 'connect' | 'closed'>;
 
@@ -27,7 +28,7 @@ export async function nodeRedisOptions(server: Server): Promise<NodeRedisOptions
 async function listen(server: Server): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), 'skein-'));
   const path = process.platform === 'win32' ? join('\\\\?\\pipe', directory, 'socket') : join(directory, 'socket');
-  const listener = net.createServer({ allowHalfOpen: true }, (socket) => relay(socket, server));
+  const listener = net.createServer({ allowHalfOpen: true }, (socket) => serve(socket, server));
   const remove = (): void => {
     listener.close();
     rmSync(directory, { recursive: true, force: true });
@@ -45,7 +46,7 @@ async function listen(server: Server): Promise<string> {
   return path;
 }
 
-function relay(socket: net.Socket, server: Server): void {
+function serve(socket: net.Socket, server: Server): void {
   let stream: Duplex;
   try {
     stream = server.connect();
@@ -54,8 +55,5 @@ function relay(socket: net.Socket, server: Server): void {
     socket.destroy();
     return;
   }
-  socket.on('error', () => socket.destroy()).on('close', () => stream.destroy());
-  stream.on('error', () => socket.destroy());
-  socket.pipe(stream).pipe(socket);
-  socket.on('finish', () => socket.destroy());
+  relay(socket, stream);
 }

@@ -3,6 +3,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
+import { DbConnection } from '../db/db-connection.ts';
 import { replyValue } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, SMALL_BYTES } from '../db/request-size.ts';
@@ -115,7 +116,7 @@ export class AttachedRunner implements CommandRunner {
 
 function attachmentOf(admission: Admission, lifeline: MessagePort): Attachment {
   const link = new ServerLink(admission, lifeline);
-  const pool = new ConnectionPool(() => link.openStream(), link.closedError);
+  const pool = new ConnectionPool((db) => new DbConnection(link.openStream(), db, link.closedError));
   return { link, admission, pool, reads: null, connection: null };
 }
 

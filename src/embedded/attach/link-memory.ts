@@ -1,6 +1,6 @@
 /** What a server and its attached threads share besides the data, and what they send each other to begin. */
 import type { MessagePort } from 'node:worker_threads';
-import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
+import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { createRingMemory, resetRing } from '../../../native-free-shm/sync/ring.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
@@ -86,6 +86,19 @@ export function createSlot(reader: number): SlotMemory {
     requests: createRingMemory(RING_BYTES),
     replies: createRingMemory(RING_BYTES),
     touches: createRingMemory(TOUCH_RING_BYTES),
+  };
+}
+
+/** Returns what wakes the thread of a slot, whether it waits in a call or in its event loop. */
+export function bellOf(slot: SlotMemory): { ring(): void } {
+  const words = new Int32Array(slot.words);
+  const callBell = new Doorbell(words, SLOT.callBell);
+  const loopBell = new Doorbell(words, SLOT.loopBell);
+  return {
+    ring() {
+      callBell.ring();
+      loopBell.ring();
+    },
   };
 }
 

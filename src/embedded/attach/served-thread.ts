@@ -2,13 +2,12 @@
  * The server's end of the link to one attached thread. Each channel is an ordinary connection, so all rules for clients
  * apply to it.
  */
-import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { makeOwnClient } from '../db/own-client.ts';
 import { type Channel, Channels } from './channels.ts';
-import { SLOT, type SlotMemory } from './link-memory.ts';
+import { bellOf, type SlotMemory } from './link-memory.ts';
 import { ReadCollector } from './read-reports.ts';
 
 const TOO_MANY_CLIENTS = Buffer.from('-ERR max number of clients reached\r\n');
@@ -33,15 +32,7 @@ export class ServedThread {
     this.slot = slot;
     this.worker = worker;
     this.name = name;
-    const words = new Int32Array(slot.words);
-    const callBell = new Doorbell(words, SLOT.callBell);
-    const loopBell = new Doorbell(words, SLOT.loopBell);
-    this.bell = {
-      ring() {
-        callBell.ring();
-        loopBell.ring();
-      },
-    };
+    this.bell = bellOf(slot);
     const accept = (channel: Channel): void => this.connect(channel);
     this.channels = new Channels({ input: slot.requests, output: slot.replies, bell: this.bell, accept });
     this.reads = new ReadCollector(slot, worker);
@@ -92,10 +83,7 @@ export class ServedThread {
       channels.send(channel, TOO_MANY_CLIENTS, 0, TOO_MANY_CLIENTS.length);
       return channels.close(channel);
     }
-    const { session } = connection;
-    makeOwnClient(session);
-    session.name = this.name;
-    worker.clientRecords.describe(session.record, { name: this.name });
+    makeOwnClient(connection.session, this.name);
     channel.listener = {
       onBytes: (buf, start, end) => this.gather(connection, buf.subarray(start, end)),
       onSent: (bytes) => socket.taken(bytes),

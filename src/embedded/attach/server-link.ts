@@ -24,7 +24,8 @@ export class ServerLink {
   readonly channels: Channels;
   readonly serverBell: Doorbell;
   private readonly control: Int32Array;
-  private readonly process: Int32Array;
+  /** The server's PROCESS words, or null if it is in another process. */
+  private readonly process: Int32Array | null;
   private readonly callBell: Doorbell;
   private readonly loopBell: Doorbell;
   private readonly lifeline: MessagePort;
@@ -34,9 +35,12 @@ export class ServerLink {
   private holds = 0;
 
   /** `lifeline` closes when the server's thread ends. It must stay open as long as this thread uses the admission. */
-  constructor({ control, slot, shared }: Admission, lifeline: MessagePort) {
+  constructor(
+    { control, slot, shared }: Pick<Admission, 'control' | 'slot'> & Partial<Admission>,
+    lifeline: MessagePort,
+  ) {
     this.control = new Int32Array(control);
-    this.process = new Int32Array(shared.process);
+    this.process = shared === undefined ? null : new Int32Array(shared.process);
     const words = new Int32Array(slot.words);
     this.callBell = new Doorbell(words, SLOT.callBell);
     this.loopBell = new Doorbell(words, SLOT.loopBell);
@@ -53,7 +57,7 @@ export class ServerLink {
 
   /** Returns the error for a request whose connection has closed. */
   readonly closedError = (): Error => {
-    if (this.isClosed || this.process[PROCESS.stopping] !== 0) return serverClosed();
+    if (this.isClosed || this.process?.[PROCESS.stopping] === 1) return serverClosed();
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',
       'The connection has closed. A command that was under way may have run',

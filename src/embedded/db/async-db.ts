@@ -126,7 +126,7 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   }
 
   protected async *iterate(scan: Scan): AsyncGenerator<unknown> {
-    while (!scan.isDone) yield* scan.take(await this.call(scan.words));
+    while (!scan.isDone) yield* scan.take(await this.call(scan.words), this.#view.runner.epoch);
   }
 }
 

@@ -1,8 +1,11 @@
 /** Which commands a `Db` runs, and in which form. */
 import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
-import type { Args } from '../../resp/args.ts';
+import { COMMANDS } from '../../features/list.ts';
+import { Args } from '../../resp/args.ts';
+import { RequestReader } from '../../resp/request-reader.ts';
 import { skeinError } from '../errors.ts';
+import type { Request } from './request.ts';
 
 /**
  * Commands that concern other connections, or none. The rest of their group changes or shows the state of the caller's.
@@ -75,4 +78,16 @@ export function blocks(command: Command, args: Args): boolean {
     if (args.equalsIgnoreCase(i, 'group')) i += 2;
   }
   return false;
+}
+
+/** Returns the command of each frame of a request, or null for one that is unknown. */
+export function commandsOf({ buf, end }: Request): (Command | null)[] {
+  const reader = new RequestReader();
+  reader.authenticated = true;
+  const args = new Args();
+  const commands: (Command | null)[] = [];
+  // If the reader refuses a frame, the server will, too.
+  for (let pos = 0; pos < end && (pos = reader.read(buf, pos, end, args)) >= 0; )
+    commands.push(COMMANDS.lookupOwn(args));
+  return commands;
 }

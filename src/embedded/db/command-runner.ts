@@ -12,6 +12,8 @@ import type { Request } from './request.ts';
  * are lost before that, the transaction must not run, even after a further WATCH: it gives null, or throws.
  */
 export interface CommandRunner {
+  /** It changes before the first reply of another server, to which the cursors of the last one mean nothing. */
+  readonly epoch?: number;
   /** Runs the request now. If its reply would have to wait, throws `mustWait(…)` before anything has changed. */
   run(request: Request): unknown;
   /** Runs the request, however long it takes. ConnectionPool (connection-pool.ts) implements this and `lease`. */

@@ -4,24 +4,25 @@
  */
 import { blocks } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection } from './command-runner.ts';
-import { type ByteStream, DbConnection } from './db-connection.ts';
 import type { Request } from './request.ts';
 import { checkStack } from './stack-check.ts';
 
 /** The max number of connections per database that are kept for the next blocking command. */
 const MAX_IDLE = 4;
 
+export interface PooledConnection extends LeasedConnection {
+  readonly isClosed: boolean;
+}
+
 /** Opens its connections on first use, and replaces closed ones. The caller of `lease` must close what it gets. */
 export class ConnectionPool implements Pick<CommandRunner, 'runAsync' | 'lease'> {
-  private readonly open: () => ByteStream;
-  private readonly closedError: () => Error;
-  private readonly shared = new Map<number, DbConnection>();
-  private readonly idle = new Map<number, DbConnection[]>();
+  private readonly connect: (db: number) => PooledConnection;
+  private readonly shared = new Map<number, PooledConnection>();
+  private readonly idle = new Map<number, PooledConnection[]>();
 
-  /** `open` returns a new stream to the server, or throws. See DbConnection for `closedError`. */
-  constructor(open: () => ByteStream, closedError: () => Error) {
-    this.open = open;
-    this.closedError = closedError;
+  /** `connect` returns a new connection to a database, or throws. */
+  constructor(connect: (db: number) => PooledConnection) {
+    this.connect = connect;
   }
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
@@ -45,9 +46,5 @@ export class ConnectionPool implements Pick<CommandRunner, 'runAsync' | 'lease'>
 
   lease(db: number): LeasedConnection {
     return this.connect(db);
-  }
-
-  private connect(db: number): DbConnection {
-    return new DbConnection(this.open(), db, this.closedError);
   }
 }

@@ -134,7 +134,7 @@ class SyncDb extends Scans<Generator<unknown>> {
   }
 
   protected *iterate(scan: Scan): Generator<unknown> {
-    while (!scan.isDone) yield* scan.take(this.call(scan.words));
+    while (!scan.isDone) yield* scan.take(this.call(scan.words), this.#view.runner.epoch);
   }
 }
 

@@ -32,7 +32,7 @@ import { replyError, skeinError } from '../errors.ts';
 import { mustWait } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection } from './command-runner.ts';
 import { ConnectionPool } from './connection-pool.ts';
-import { type ByteStream, withCause } from './db-connection.ts';
+import { type ByteStream, DbConnection, withCause } from './db-connection.ts';
 import { LoopUpkeep } from './loop-upkeep.ts';
 import { makeOwnClient } from './own-client.ts';
 import { QuietCommands } from './quiet-commands.ts';
@@ -83,7 +83,7 @@ export class LocalRunner implements CommandRunner {
       if (host.hasEnded) throw this.closedError();
       return new ConnectionStream(linkInThread(this.worker, makeOwnClient));
     };
-    this.pool = new ConnectionPool(connect, () => this.closedError());
+    this.pool = new ConnectionPool((db) => new DbConnection(connect(), db, () => this.closedError()));
     // The program may keep its `db`. Each call asks `hasEnded` before it uses one of these.
     host.afterThreads(() => Object.assign(this, { worker: null, upkeep: null, quiet: null, connection: null }));
   }

@@ -2,7 +2,6 @@
  * The limits that the parser applies to clients. It would close the connection, and with it fail the calls of others
  * that share it.
  */
-import type { SettingsStore } from '../../config/settings-store.ts';
 import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { skeinError } from '../errors.ts';
 import type { Request } from './request.ts';
@@ -10,8 +9,14 @@ import type { Request } from './request.ts';
 /** No limit is below this, so smaller requests need no check. */
 export const SMALL_BYTES = 64 * 1024;
 
+export const SIZE_SETTINGS = ['client-query-buffer-limit', 'proto-max-bulk-len'] as const;
+export type SizeLimits = Record<(typeof SIZE_SETTINGS)[number], number>;
+
 /** Throws SKEIN_OUT_OF_RANGE if the request, or one of its commands, is too large. */
-export function checkSize({ end, mostWords, longestWordBytes }: Request, settings: SettingsStore): void {
+export function checkSize(
+  { end, mostWords, longestWordBytes }: Request,
+  settings: { number(name: keyof SizeLimits): number },
+): void {
   if (mostWords > MAX_CLIENT_ARGUMENTS) refuse(`A command can have at most ${MAX_CLIENT_ARGUMENTS} arguments`);
   if (end > settings.number('client-query-buffer-limit'))
     refuse('The request is larger than client-query-buffer-limit');

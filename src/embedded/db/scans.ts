@@ -6,6 +6,8 @@ import { scannedScores, tuples } from './values/shapes.ts';
 export class Scan {
   isDone = false;
   private cursor: unknown = '0';
+  /** CommandRunner.epoch at the first step. */
+  private epoch: number | undefined;
   private readonly head: readonly unknown[];
   private readonly tail: unknown[] = [];
 
@@ -23,8 +25,16 @@ export class Scan {
     return [...this.head, this.cursor, ...this.tail];
   }
 
-  /** Takes the reply to `words`. Returns its keys or members, its pairs of field and value, or its scored members. */
-  take(reply: unknown): unknown[] {
+  /**
+   * Takes the reply to `words`. Returns its keys or members, its pairs of field and value, or its scored members.
+   * If the runner's `epoch` has changed, the iteration begins again.
+   */
+  take(reply: unknown, epoch?: number): unknown[] {
+    if (epoch !== this.epoch) {
+      this.epoch = epoch;
+      this.cursor = '0';
+      return [];
+    }
     const [cursor, found] = reply as [unknown, unknown[]];
     const [name] = this.head;
     this.cursor = cursor;

@@ -1,9 +1,6 @@
 /** Decides where the requests of a replica's `Db` run: reads on the copy, and writes on the master. */
 import type { Command } from '../../engine/api/command.ts';
-import { COMMANDS } from '../../features/list.ts';
-import { Args } from '../../resp/args.ts';
-import { RequestReader } from '../../resp/request-reader.ts';
-import { blocks, mustWait } from '../db/command-forms.ts';
+import { blocks, commandsOf, mustWait } from '../db/command-forms.ts';
 import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
 import type { Request } from '../db/request.ts';
 import { skeinError } from '../errors.ts';
@@ -107,17 +104,6 @@ function isForMaster(request: Request): boolean {
 
 function needsMaster(command: Command | null): boolean {
   return command !== null && ON_MASTER.has(command.fullName);
-}
-
-function commandsOf({ buf, end }: Request): (Command | null)[] {
-  const reader = new RequestReader();
-  reader.authenticated = true;
-  const args = new Args();
-  const commands: (Command | null)[] = [];
-  // If the reader refuses a frame, the server will, too.
-  for (let pos = 0; pos < end && (pos = reader.read(buf, pos, end, args)) >= 0; )
-    commands.push(COMMANDS.lookupOwn(args));
-  return commands;
 }
 
 /** The request itself is used again before the connection is ready. */

@@ -1,6 +1,6 @@
 /**
  * A process of directory-race.test.ts. Its arguments are the library, the directory, the log and its own name. Each
- * input makes it try to start a server. Once it has one, it counts, and appends each acknowledged number to the log.
+ * input makes it try to start a server. Once it owns one, it counts, and appends each acknowledged number to the log.
  */
 import { appendFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -14,10 +14,12 @@ let isTrying = false;
 
 async function contend(): Promise<void> {
   isTrying = true;
-  const server = await createServer({ dir, port: false, appendfsync: 'always', shards: 2 }).catch((error: Error) => {
-    if (!error.message.includes('in use by another server')) throw error;
-  });
-  if (server === undefined) {
+  // Only an owner has a log.
+  let isOwner = false;
+  const options = { dir, port: false, appendfsync: 'always', shards: 2, ownerTimeout: 600_000 } as const;
+  const server = await createServer({ ...options, log: () => (isOwner = true) });
+  if (!isOwner) {
+    await server.close();
     isTrying = false;
     appendFileSync(`${log}.refusals`, '.');
     return;

@@ -49,7 +49,7 @@ test('workers of node:cluster each have their own directory and port', async () 
 });
 
 test.each([
-  ['directory', '{ dir }', 'in use by another server'],
+  ['directory without a journal', "{ dir, appendonly: false, save: '900 1' }", 'in use by another server'],
   ['Unix socket', "{ unixsocket: dir + '/socket' }", 'another server listens there'],
 ])('of workers with the same %s, one starts and the others say why not', async (_, options, reason) => {
   const refused = expect.stringContaining(reason);

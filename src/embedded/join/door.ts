@@ -1,0 +1,175 @@
+/** The owner's side: it admits other openers of its directory, and serves their connections (door-messages.ts). */
+import { existsSync } from 'node:fs';
+import net from 'node:net';
+import type { LoadedSettings } from '../../config/settings-parser.ts';
+import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { randomHex } from '../../env/random.ts';
+import type { Acceptor } from '../../server/main/acceptor.ts';
+import type { Connection } from '../../server/net/connection.ts';
+import { SinkSocket } from '../../server/net/local-socket.ts';
+import { TOO_MANY } from '../../server/net/refused-connections.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { relay } from '../adapters/relay.ts';
+import { makeOwnClient } from '../db/own-client.ts';
+import { SIZE_SETTINGS, type SizeLimits } from '../db/request-size.ts';
+import type { EmbeddedHost } from '../embedded-host.ts';
+import type { EmbeddedServer } from '../embedded-server.ts';
+import { FAREWELL, nextMessage, PROTOCOL, sendMessage, THIS_THREAD, type ToOwner } from './door-messages.ts';
+import { DoorPath, type Place, proofPath } from './door-path.ts';
+import { explicitSettings, settingsConflict } from './shared-settings.ts';
+
+/** What CLIENT LIST shows. */
+const CLIENT_NAME = 'joined';
+
+interface Served {
+  readonly server: EmbeddedServer;
+  readonly acceptor: Acceptor;
+  readonly worker: WorkerThread;
+}
+
+/** It is open from before the data is loaded until the host ends, so that joiners know that somebody is at work. */
+export class Door {
+  private readonly place: Place;
+  private readonly loaded: LoadedSettings;
+  private readonly host: EmbeddedHost;
+  private readonly id = randomHex(8);
+  private readonly token = randomHex(16);
+  private readonly sockets = new Set<net.Socket>();
+  private readonly connections = new Map<Connection, net.Socket>();
+  /** What waits until the server serves. */
+  private readonly waiting = new Map<net.Socket, (served: Served) => void>();
+  private served: Served | null = null;
+  private secret = '';
+
+  constructor(place: Place, loaded: LoadedSettings, host: EmbeddedHost) {
+    this.place = place;
+    this.loaded = loaded;
+    this.host = host;
+  }
+
+  /** Begins to listen. The lock of `lockOwnership` must be held. Rejects with system errors. */
+  async open(): Promise<void> {
+    const path = new DoorPath(this.place);
+    const listener = net.createServer({ allowHalfOpen: true }, (socket) => this.host.watch(this.receive(socket)));
+    this.host.atExit(() => {
+      listener.close();
+      path.close();
+      for (const socket of this.sockets) socket.destroy();
+    });
+    this.secret = path.secret;
+    await path.listen(listener);
+    // An error now is a failed accept. The joiner sees it, too, and connects again.
+    listener.on('error', () => {}).unref();
+  }
+
+  /** Lets the joiners in. */
+  serve(served: Served): void {
+    this.served = served;
+    served.acceptor.featureParts.push({
+      beforeStop: async () => {
+        for (const connection of this.connections.keys()) this.dismiss(connection);
+      },
+    });
+    this.serveWaiting();
+  }
+
+  private async receive(socket: net.Socket): Promise<void> {
+    this.sockets.add(socket);
+    socket.on('error', () => socket.destroy());
+    socket.on('close', () => {
+      this.sockets.delete(socket);
+      this.waiting.delete(socket);
+    });
+    const message = await nextMessage<ToOwner>(socket);
+    if (message?.kind === 'join') await this.attend(socket, message.protocol);
+    else if (message?.kind === 'db' && message.token === this.token)
+      return this.whenServing(socket, (served) => this.serveDb(socket, served));
+    else if (message?.kind === 'client' && message.token === this.token)
+      return this.whenServing(socket, ({ server }) => relay(socket, server.connect()));
+    socket.destroySoon();
+  }
+
+  /** Admits a joiner, and answers its pings until it leaves. */
+  private async attend(socket: net.Socket, protocol: number): Promise<void> {
+    const text = await this.refusalOf(socket, protocol);
+    if (text !== null) return sendMessage(socket, { kind: 'refusal', text });
+    this.whenServing(socket, ({ server, worker }) => {
+      const limits = Object.fromEntries(
+        SIZE_SETTINGS.map((name) => [name, worker.settings.number(name)]),
+      ) as SizeLimits;
+      const { host, port, password } = server;
+      const settings = explicitSettings(this.loaded);
+      sendMessage(socket, { kind: 'welcome', token: this.token, settings, host, port, password, limits });
+    });
+    while ((await nextMessage<ToOwner>(socket))?.kind === 'ping' && !socket.writableNeedDrain) {
+      sendMessage(socket, { kind: 'pong' });
+      // A shutdown may have failed since the last ping.
+      this.host.enter(() => this.serveWaiting());
+    }
+  }
+
+  private async refusalOf(socket: net.Socket, protocol: number): Promise<string | null> {
+    if (protocol !== PROTOCOL) return 'it is open with a version of skein-server that this one cannot join';
+    // The rights of the socket do not tell of a read-only mount, or of the permission model of Node.js.
+    const nonce = randomHex(16);
+    const proof = proofPath(this.place, nonce);
+    sendMessage(socket, { kind: 'prove', nonce, secret: this.secret });
+    const answer = await nextMessage<ToOwner>(socket);
+    const isProved = existsSync(proof);
+    removeQuietly(systemFiles, proof);
+    if (!isProved || answer?.kind !== 'proved') return 'only a process that may write the directory can join its owner';
+    if (answer.thread === THIS_THREAD)
+      return 'another copy of skein-server has it open in this thread, and would never answer a synchronous call';
+    return settingsConflict(answer.settings, this.loaded);
+  }
+
+  private whenServing(socket: net.Socket, run: (served: Served) => void): void {
+    if (!socket.destroyed) this.waiting.set(socket, run);
+    this.host.enter(() => this.serveWaiting());
+  }
+
+  private serveWaiting(): void {
+    const { served } = this;
+    if (served === null || served.acceptor.shutdown.hasBegun) return;
+    for (const [socket, run] of this.waiting) {
+      this.waiting.delete(socket);
+      run(served);
+    }
+  }
+
+  private serveDb(socket: net.Socket, { acceptor, worker }: Served): void {
+    const { guard } = this.host;
+    const sink: SinkSocket = new SinkSocket({
+      onReplies: (buf, start, end) => socket.write(Buffer.from(buf.subarray(start, end))),
+      onClosed: () => {
+        this.connections.delete(connection!);
+        socket.destroySoon();
+      },
+    });
+    const connection = worker.clients.openInProcess(sink);
+    if (connection === null) {
+      socket.write(TOO_MANY);
+      return socket.destroySoon();
+    }
+    makeOwnClient(connection.session, CLIENT_NAME);
+    this.connections.set(connection, socket);
+    const onData = (bytes: Buffer): void => {
+      // A write would be refused now, while the next owner can run it.
+      if (acceptor.shutdown.hasBegun) this.dismiss(connection);
+      if (this.connections.has(connection)) connection.onBytes(bytes, 0, bytes.length);
+    };
+    const close = guard(() => connection.close(), undefined);
+    socket.on('data', guard(onData, undefined)).on('end', close).on('close', close);
+    socket.on('drain', () => sink.taken(sink.pendingBytes));
+    socket.resume().write(`+${this.id}\r\n`);
+  }
+
+  /** Closes a connection with FAREWELL, unless it is owed the reply to something that has run. */
+  private dismiss(connection: Connection): void {
+    const { session } = connection;
+    const socket = this.connections.get(connection);
+    if (socket === undefined || connection.owesOutput || (session.parked && !session.waitsUnserved)) return;
+    socket.write(FAREWELL);
+    connection.close();
+  }
+}

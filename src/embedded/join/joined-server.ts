@@ -1,0 +1,176 @@
+/** What `createServer` returns if another process or thread owns the directory. */
+import type { Duplex } from 'node:stream';
+import { MessageChannel, type Worker } from 'node:worker_threads';
+import { newThread } from '../../env/new-thread.ts';
+import { realNow } from '../../env/real-time.ts';
+import { AttachedRunner } from '../attach/attached-runner.ts';
+import { createControl, createSlot } from '../attach/link-memory.ts';
+import { ServerLink, serverClosed } from '../attach/server-link.ts';
+import { createDb } from '../db/create-db.ts';
+import type { Db } from '../db/db-api.ts';
+import { receivedError, skeinError } from '../errors.ts';
+import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
+import { urlOf } from '../server-address.ts';
+import { SharedClock } from '../shared-clock.ts';
+import { addOnMethod, STACK_MB } from '../thread-server.ts';
+import { enter, THIS_THREAD } from './door-messages.ts';
+import type { Place } from './door-path.ts';
+import { JoinedRunner } from './joined-runner.ts';
+import { type FromLink, type LinkData, Pulse } from './link-data.ts';
+import type { ExplicitSettings } from './shared-settings.ts';
+
+const DEFAULT_TIMEOUT_MS = 5000;
+
+/** Joins the owner, or takes over if it has just left. Rejects as createServer does. */
+export async function joinOwner(
+  place: Place,
+  settings: ExplicitSettings,
+  options: ServerOptions,
+): Promise<SkeinServer> {
+  if (options.clock === 'fake-timers') throw onlyForFirst("The option clock: 'fake-timers'");
+  const server = new JoinedServer(place, settings, options);
+  await Promise.race([server.started.promise, server.closed.then(() => Promise.reject(serverClosed()))]);
+  return server;
+}
+
+function onlyForFirst(what: string, advice = ''): Error {
+  return skeinError(
+    'SKEIN_INVALID_STATE',
+    `${what} works only in the process that has opened the directory first${advice}`,
+  );
+}
+
+const refuseClock = (): Promise<void> => Promise.reject(onlyForFirst('Changing the clock'));
+const SYSTEM_CLOCK: ServerClock = {
+  now: realNow,
+  advance: refuseClock,
+  set: refuseClock,
+  freeze: refuseClock,
+  unfreeze: refuseClock,
+  reset: refuseClock,
+};
+
+/** A take-over changes nothing that a program can see of it, except the speed. */
+class JoinedServer implements SkeinServer {
+  readonly started = Promise.withResolvers<void>();
+  readonly closed: Promise<void>;
+  readonly replica = null;
+  readonly clock = SYSTEM_CLOCK;
+  private readonly thread: Worker;
+  private readonly runner: JoinedRunner;
+  private readonly hasFixedPort: boolean;
+  private joined!: Extract<FromLink, { kind: 'joined' }>;
+  private readonly clients = new Set<Duplex>();
+  private ownDb: Db | null = null;
+  private hasEnded = false;
+  /** Why the link has ended, or null if it was closed. */
+  private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the link to the owner has ended');
+
+  constructor(place: Place, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions) {
+    const timeoutMs = ownerTimeout ?? DEFAULT_TIMEOUT_MS;
+    const pulse = new Pulse(timeoutMs);
+    const memory = { control: createControl(), slot: createSlot(0) };
+    const { port1, port2: lifeline } = new MessageChannel();
+    this.hasFixedPort = settings.some(([name]) => name === 'port');
+    const wishes = { forwards: port !== false && !this.hasFixedPort, wantsLog: log !== undefined, timeoutMs };
+    const data: LinkData = {
+      ...memory,
+      ...wishes,
+      place,
+      settings,
+      thread: THIS_THREAD,
+      lifeline,
+      pulse: pulse.memory,
+    };
+    this.thread = newThread('link', {
+      name: 'skein link',
+      workerData: data,
+      transferList: [lifeline],
+      trackUnmanagedFds: false,
+      resourceLimits: { stackSizeMb: STACK_MB },
+    });
+    this.runner = new JoinedRunner(new ServerLink(memory, port1), pulse);
+    this.thread.on('message', (message: FromLink) => this.onMessage(message, log));
+    this.thread.on('error', (cause) => {
+      this.failure = skeinError('SKEIN_SERVER_FAILED', `The link to the owner has failed: ${cause}`, { cause });
+    });
+    this.closed = new Promise((resolve, reject) =>
+      this.thread.on('exit', () => {
+        this.hasEnded = true;
+        this.runner.end();
+        for (const socket of this.clients) socket.destroy();
+        if (this.failure === null) resolve();
+        else reject(this.failure);
+      }),
+    );
+  }
+
+  private onMessage(message: FromLink, log: ServerOptions['log']): void {
+    if (message.kind === 'log') log?.(message.line);
+    else if (message.kind === 'refused')
+      process.emitWarning(`Calls fail until the new owner ends. ${message.text}`, { code: 'SKEIN_OWNER_TIMEOUT' });
+    else if (message.kind === 'joined') {
+      this.joined = message;
+      this.runner.limits = message.welcome.limits;
+      this.started.resolve();
+    } else if (message.kind === 'owning') {
+      const { admission, lifeline } = message.program;
+      addOnMethod(lifeline);
+      this.runner.useOwnServer(new AttachedRunner(admission, lifeline, new SharedClock(admission.time)));
+    } else {
+      this.failure = receivedError(message);
+      void this.thread.terminate();
+    }
+  }
+
+  get host(): string {
+    return this.hasFixedPort ? this.joined.welcome.host : '127.0.0.1';
+  }
+
+  get port(): number {
+    return this.hasFixedPort ? this.joined.welcome.port : this.joined.port;
+  }
+
+  get url(): string {
+    return urlOf(this.host, this.port, this.joined.welcome.password);
+  }
+
+  get db(): Db {
+    return (this.ownDb ??= createDb(this.runner));
+  }
+
+  connect(): Duplex {
+    if (this.hasEnded) throw serverClosed();
+    const socket = enter(this.joined.entrance, 'client');
+    this.clients.add(socket);
+    return socket.on('close', () => this.clients.delete(socket));
+  }
+
+  share(): never {
+    throw onlyForFirst('share()', '. Let each thread call createServer() with the same dir');
+  }
+
+  async flush(): Promise<void> {
+    await this.db.async.call('FLUSHALL');
+  }
+
+  snapshot(): Promise<never> {
+    return Promise.reject(onlyForFirst('snapshot()'));
+  }
+
+  restore(): Promise<never> {
+    return Promise.reject(onlyForFirst('restore()'));
+  }
+
+  async close(): Promise<void> {
+    const wasRunning = !this.hasEnded;
+    await this.runner.drain();
+    this.thread.postMessage('close');
+    // If the server ended earlier, `closed` has the cause.
+    await this.closed.catch((error) => (wasRunning ? Promise.reject(error) : undefined));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

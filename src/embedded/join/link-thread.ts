@@ -1,0 +1,256 @@
+/**
+ * The link thread of a process that has joined. It keeps a connection to the owner, and relays the program's channels.
+ * When the owner is gone it competes for the lock, and the winner runs the server in this thread, because the program
+ * may be inside a synchronous call. Then it joins that server like any other.
+ *
+ * It imports the server only for a take-over, so that it starts fast and stays small.
+ */
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import net, { type AddressInfo } from 'node:net';
+import type { MessagePort } from 'node:worker_threads';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { type FileLock, hasCode } from '../../env/file-lock.ts';
+import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { pause } from '../../env/pauses.ts';
+import { setInterval } from '../../env/real-time.ts';
+import { relay } from '../adapters/relay.ts';
+import { type Channel, Channels } from '../attach/channels.ts';
+import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
+import type { EmbeddedServer } from '../embedded-server.ts';
+import { errorToSend, skeinError } from '../errors.ts';
+import {
+  type Entrance,
+  enter,
+  type FromOwner,
+  nextMessage,
+  PROTOCOL,
+  sendMessage,
+  type Welcome,
+} from './door-messages.ts';
+import { DoorPath, lockOwnership, proofPath } from './door-path.ts';
+import { type FromLink, type LinkData, Pulse, TICK_MS } from './link-data.ts';
+import type { ExplicitSettings } from './shared-settings.ts';
+
+/** The pause between two attempts to join, and how many of them there are for each attempt at the lock. */
+const RETRY_MS = 20;
+const JOINS_PER_LOCK = 10;
+/** The system may need a moment to close the other locks and the port of an owner that was killed. */
+const START_PAUSES_MS = [100, 1000];
+
+/** Runs in the link thread, until the program closes it or the data cannot be had. */
+export class LinkThread {
+  private readonly program: MessagePort;
+  private readonly data: LinkData;
+  private readonly pulse: Pulse;
+  private readonly door: DoorPath;
+  private readonly channels: Channels;
+  /** What the next server of this thread starts with. */
+  private settings: ExplicitSettings;
+  private port = 0;
+  /** The connection on which it joins, and whether the owner waits for a ping there. */
+  private control: net.Socket | null = null;
+  private mayPing = false;
+  private lastRefusal = '';
+  /** It is null while there is no owner. */
+  private entrance: Entrance | null = null;
+  private readonly waiting = new Set<(entrance: Entrance) => void>();
+  private hasJoined = false;
+  private lock: FileLock | null = null;
+  private server: Promise<EmbeddedServer> | null = null;
+  private isLoading = false;
+  private isEnding = false;
+
+  constructor(program: MessagePort, data: LinkData) {
+    this.program = program;
+    this.data = data;
+    this.settings = data.settings;
+    this.pulse = new Pulse(data.timeoutMs, data.pulse);
+    this.door = new DoorPath(data.place);
+    const { requests: input, replies: output } = data.slot;
+    this.channels = new Channels({ input, output, bell: bellOf(data.slot), accept: (one) => this.accept(one) });
+  }
+
+  /** Never rejects: the message `ended` has the cause. */
+  async run(): Promise<void> {
+    const { program, data } = this;
+    program.on('message', () => this.end(null));
+    // The program probes the port with messages, which must not pile up.
+    data.lifeline.on('message', () => {});
+    new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll());
+    setInterval(() => this.tick(), TICK_MS);
+    try {
+      if (data.forwards) await this.openPort();
+      // The program has just tried the lock.
+      for (let attempt = 1; !this.isEnding; attempt++) {
+        if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
+        if (await this.stayWithOwner()) attempt = -1;
+        else await pause(RETRY_MS);
+      }
+    } catch (error) {
+      await this.end(error);
+    }
+  }
+
+  private tick(): void {
+    const { pulse } = this;
+    pulse.tick();
+    if (this.isLoading) pulse.recordSignOfLife();
+    if (!this.hasJoined && pulse.isOverdue(0)) void this.end(pulse.timeoutError(false));
+    if (this.mayPing) sendMessage(this.control!, { kind: 'ping' });
+    this.mayPing = false;
+  }
+
+  /** Tells the program that the link has ended. `failure` is null if nothing has failed. */
+  private async end(failure: unknown): Promise<void> {
+    if (this.isEnding) return;
+    this.isEnding = true;
+    const closing = this.server?.then((server) => server.close());
+    const error = await Promise.resolve(closing).then(
+      () => failure,
+      (thrown: unknown) => failure ?? thrown,
+    );
+    this.lock?.release();
+    this.door.close();
+    markClosed(new Int32Array(this.data.control));
+    this.tell({ kind: 'ended', ...errorToSend(error) });
+  }
+
+  private tell(message: FromLink): void {
+    this.program.postMessage(message, message.kind === 'owning' ? [message.program.lifeline] : []);
+  }
+
+  // ---- finding the owner
+
+  private async tryToOwn(): Promise<void> {
+    this.lock = lockOwnership(this.data.place);
+    if (this.lock === null) return;
+    this.isLoading = true;
+    const server = await (this.server = this.startServer());
+    this.isLoading = false;
+    if (this.isEnding) return;
+    server.closed.then(
+      () => this.end(null),
+      (error: unknown) => this.end(error),
+    );
+    this.tell({ kind: 'owning', program: server.attachedThreads.admitProgram() });
+  }
+
+  private async startServer(): Promise<EmbeddedServer> {
+    const { startInThisThread } = await import('../embedded-server.ts');
+    const { place, wantsLog } = this.data;
+    const log = wantsLog ? (line: string) => this.tell({ kind: 'log', line }) : undefined;
+    const start = () => startInThisThread({ dir: place.dir, port: false, log }, { place, inherited: this.settings });
+    let starting = start();
+    for (const ms of START_PAUSES_MS) starting = starting.catch(() => pause(ms).then(start));
+    return starting;
+  }
+
+  /** Joins the owner, and resolves with true when it is gone. Resolves with false if it was not let in. */
+  private async stayWithOwner(): Promise<boolean> {
+    const found = this.isEnding ? null : this.door.find();
+    if (found === null) return false;
+    const socket = (this.control = net.connect(found.address));
+    let refusal = null as string | null;
+    socket.on('error', (error) => {
+      if (hasCode(error, 'EACCES', 'EPERM')) refusal = "this user may not connect to its owner's socket";
+    });
+    sendMessage(socket, { kind: 'join', protocol: PROTOCOL });
+    let message = await nextMessage<FromOwner>(socket);
+    if (message?.kind === 'prove' && message.secret === (found.secret ?? message.secret))
+      message = await this.converse(socket, found.address, message.nonce);
+    socket.destroy();
+    const wasWelcome = this.entrance !== null;
+    this.entrance = null;
+    this.mayPing = false;
+    if (message?.kind === 'refusal') refusal = message.text;
+    if (refusal !== null) await this.onRefusal(`${this.data.place.dir} cannot be opened: ${refusal}`);
+    return wasWelcome;
+  }
+
+  /** Gives the proof, and listens to the owner. Resolves with its last word: a refusal, or null. */
+  private async converse(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
+    const { place, thread, settings } = this.data;
+    const proof = proofPath(place, nonce);
+    writeFileSync(proof, '');
+    sendMessage(socket, { kind: 'proved', thread, settings });
+    for (;;) {
+      this.mayPing = true;
+      const message = await nextMessage<FromOwner>(socket);
+      // The owner removes the file, unless it dies first.
+      if (message === null) removeQuietly(systemFiles, proof);
+      if (message === null || message.kind === 'refusal') return message;
+      this.pulse.recordSignOfLife();
+      if (message.kind === 'welcome') this.onWelcome({ address, token: message.token }, message);
+    }
+  }
+
+  private onWelcome(entrance: Entrance, welcome: Welcome): void {
+    this.entrance = entrance;
+    this.settings = [...welcome.settings, ...this.data.settings];
+    this.hasJoined = true;
+    this.tell({ kind: 'joined', entrance, welcome, port: this.port });
+    for (const run of this.waiting) run(entrance);
+    this.waiting.clear();
+  }
+
+  /** A script with other options may have won the lock between two owners. Those who were there before outlast it. */
+  private async onRefusal(text: string): Promise<void> {
+    if (!this.hasJoined) throw skeinError('SKEIN_START_FAILED', text);
+    if (text !== this.lastRefusal) this.tell({ kind: 'refused', text });
+    this.lastRefusal = text;
+    await pause(TICK_MS);
+  }
+
+  // ---- relaying
+
+  private withOwner(run: (entrance: Entrance) => void): void {
+    if (this.entrance === null) this.waiting.add(run);
+    else run(this.entrance);
+  }
+
+  /** The port is only for this machine: the owner takes its clients for local ones, so protected mode cannot work. */
+  private async openPort(): Promise<void> {
+    const listener = net.createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
+      const forward = (entrance: Entrance): void => relay(client, enter(entrance, 'client'));
+      client.on('error', () => client.destroy()).on('close', () => this.waiting.delete(forward));
+      this.withOwner(forward);
+    });
+    await once(listener.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
+    // An error now is a failed accept. The client sees it, too, and connects again.
+    listener.on('error', () => {});
+    this.port = (listener.address() as AddressInfo).port;
+  }
+
+  /** Gives a channel a socket. Its first bytes only ask for that, and no more follow until the owner has greeted. */
+  private accept(channel: Channel): void {
+    const open = (entrance: Entrance): void => this.join(channel, entrance);
+    channel.listener = { onBytes: () => this.withOwner(open), onSent() {}, onClosed: () => this.waiting.delete(open) };
+  }
+
+  private join(channel: Channel, entrance: Entrance): void {
+    const { channels } = this;
+    const socket = enter(entrance, 'db');
+    let isSending = false;
+    channel.listener = {
+      onBytes: (buf, start, end) => socket.write(Buffer.from(buf.subarray(start, end))),
+      onSent() {
+        isSending = false;
+        if (socket.closed) channels.close(channel);
+        else socket.resume();
+      },
+      onClosed: () => socket.destroy(),
+    };
+    socket.on('data', (bytes: Buffer) => {
+      isSending = !channels.send(channel, bytes, 0, bytes.length);
+      if (isSending) socket.pause();
+    });
+    // The program decides what the end of a connection means.
+    socket.on('error', () => {});
+    socket.on('close', () => {
+      // If the owner has not greeted, it is gone, or the door is another's by now.
+      if (socket.bytesRead === 0 && channel.listener !== null && this.entrance === entrance) this.control!.destroy();
+      if (!isSending) channels.close(channel);
+    });
+  }
+}

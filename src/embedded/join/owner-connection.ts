@@ -1,0 +1,254 @@
+/**
+ * A connection of a joined process's `Db`, which outlasts the owners. It has one request under way, so that a take-over
+ * cannot change their order. The calls that gather meanwhile travel together.
+ */
+import Denque from 'denque';
+import { randomHex } from '../../env/random.ts';
+import { clearInterval, setInterval } from '../../env/real-time.ts';
+import { replyEnd } from '../../resp/reply-end.ts';
+import type { ServerLink } from '../attach/server-link.ts';
+import type { PushReceiver } from '../db/command-runner.ts';
+import type { PooledConnection } from '../db/connection-pool.ts';
+import { withCause } from '../db/db-connection.ts';
+import { replyValue } from '../db/reply-values.ts';
+import type { Request } from '../db/request.ts';
+import { replyError, skeinError } from '../errors.ts';
+import { Deliveries, errorText, isFailure, type OnceSession, type Steps } from './deliveries.ts';
+import { type Pulse, TICK_MS } from './link-data.ts';
+import { combined, mayShareTrip, type Outgoing, outgoingOf } from './outgoing.ts';
+
+/** The limits of the calls that travel together. */
+const MAX_TRIP_CALLS = 128;
+const MAX_TRIP_BYTES = 64 * 1024;
+const LF = 10;
+
+export interface OwnerConnectionDeps {
+  readonly link: ServerLink;
+  readonly pulse: Pulse;
+  /** The sessions of closed connections. Each is a key for an hour, so they are used again. */
+  readonly sessions: OnceSession[];
+  onGreeting(ownerId: string): void;
+}
+
+interface Call {
+  readonly request: Outgoing;
+  readonly wantsBuffers: boolean;
+  mayShareTrip: boolean;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+}
+
+interface Trip {
+  readonly calls: readonly Call[];
+  readonly steps: Steps<void>;
+  readonly startTick: number;
+}
+
+/** Serves any database. After a timeout it can be used again; after `close` or an abort it cannot. */
+export class OwnerConnection implements PooledConnection {
+  isClosed = false;
+  private readonly deps: OwnerConnectionDeps;
+  private readonly session: OnceSession;
+  private readonly deliveries: Deliveries;
+  private readonly queue = new Denque<Call>();
+  private trip: Trip | null = null;
+  private timer: NodeJS.Timeout | null = null;
+  private receiver: { pushes: PushReceiver; wantsBuffers: boolean } | null = null;
+  /** The confirmed subscription, which each new owner gets again. */
+  private subscription: Outgoing | null = null;
+
+  constructor(deps: OwnerConnectionDeps) {
+    this.deps = deps;
+    this.session = deps.sessions.pop() ?? { name: `joined-${randomHex(8)}`, number: 1 };
+    const listener = {
+      onPush: (push: Buffer) => this.onPush(push),
+      onChange: () => this.advance(),
+      onGreeting: deps.onGreeting,
+    };
+    this.deliveries = new Deliveries(deps.link, listener, this.session);
+  }
+
+  /** See CommandRunner.run. It blocks the thread. */
+  run(request: Request): unknown {
+    const { link } = this.deps;
+    let result: (() => unknown) | null = null;
+    const resolve = (value: unknown): void => void (result = () => value);
+    const reject = (error: unknown): void => {
+      result = () => {
+        throw error;
+      };
+    };
+    // The owner may have left since the last call. A request that is not sent to it has no unknown outcome.
+    link.channels.poll();
+    this.add({
+      request: outgoingOf(request),
+      wantsBuffers: request.wantsBuffers,
+      mayShareTrip: false,
+      resolve,
+      reject,
+    });
+    try {
+      link.waitUntil(() => {
+        if (result === null) this.checkPulse();
+        return result !== null;
+      });
+    } catch (error) {
+      this.failAll(error, error);
+    }
+    return result!();
+  }
+
+  /** An abort closes the connection, which takes back a command that waits. */
+  runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const result = this.send(outgoingOf(request), request.wantsBuffers, mayShareTrip(request));
+    if (signal === undefined) return result;
+    const abort = (): void => this.end(signal.reason);
+    signal.addEventListener('abort', abort);
+    return result.finally(() => signal.removeEventListener('abort', abort));
+  }
+
+  async subscribe(request: Request, count: number, pushes: PushReceiver): Promise<void> {
+    // Without a name there is no confirmation, but an error.
+    const subscription = { ...outgoingOf(request), frames: Math.max(count, 1) };
+    this.receiver = { pushes, wantsBuffers: request.wantsBuffers };
+    await this.send(subscription, false, false);
+    this.subscription = subscription;
+    this.advance();
+  }
+
+  close(): void {
+    if (!this.isClosed) this.end(this.deps.link.closedError());
+  }
+
+  private end(error: unknown): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.failAll(error, error);
+    this.deps.sessions.push(this.session);
+    this.receiver?.pushes.onClosed(error as Error);
+  }
+
+  private send(request: Outgoing, wantsBuffers: boolean, mayShareTrip: boolean): Promise<unknown> {
+    if (this.isClosed) return Promise.reject(this.deps.link.closedError());
+    return new Promise((resolve, reject) => this.add({ request, wantsBuffers, mayShareTrip, resolve, reject }));
+  }
+
+  private add(call: Call): void {
+    this.queue.push(call);
+    if (this.trip === null) this.advance();
+  }
+
+  private onPush(push: Buffer): boolean {
+    const value = replyValue(push, 0, this.receiver?.wantsBuffers ?? false) as unknown[];
+    if (!String(value[0]).endsWith('message')) return false;
+    this.receiver?.pushes.onPush(value, push.length);
+    return true;
+  }
+
+  /** Goes on as far as the replies so far allow. */
+  private advance(): void {
+    const failure = this.receiver === null ? undefined : this.deliveries.wire?.replies.find(isFailure);
+    // A subscription fails as a whole, with one reply.
+    if (failure !== undefined) this.end(replyError(errorText(failure)));
+    for (let trip: Trip | null; (trip = this.trip ??= this.nextTrip()) !== null; this.trip = null) {
+      try {
+        if (trip.steps.next().done) continue;
+        this.timer ??= setInterval(() => this.checkPulse(), TICK_MS).unref();
+        return;
+      } catch (error) {
+        this.giveUp(trip, error);
+      }
+    }
+    this.stopTimer();
+  }
+
+  private nextTrip(): Trip | null {
+    const { queue, subscription } = this;
+    const startTick = this.deps.pulse.ticks;
+    if (subscription !== null && !this.isClosed && this.deliveries.wire!.isClosed)
+      return { calls: [], steps: this.renew(subscription), startTick };
+    const first = queue.shift();
+    if (first === undefined) return null;
+    const calls = [first];
+    for (let bytes = first.request.bytes.length; calls.length < MAX_TRIP_CALLS; calls.push(queue.shift()!)) {
+      const next = queue.peekFront();
+      if (next === undefined || !goTogether(first, next) || (bytes += next.request.bytes.length) > MAX_TRIP_BYTES)
+        break;
+    }
+    return { calls, steps: calls.length === 1 ? this.runOne(first) : this.runTogether(calls), startTick };
+  }
+
+  private *runOne(call: Call): Steps<void> {
+    const replies = yield* this.deliveries.deliver(call.request);
+    settle(call, replies.pop()!, replies.find(isFailure));
+  }
+
+  private *runTogether(calls: readonly Call[]): Steps<void> {
+    const request = combined(calls.map((call) => call.request));
+    const replies = yield* this.deliveries.deliver(request);
+    if (request.repeat === 'again') return calls.forEach((call, i) => void settle(call, replies[i]));
+    const results = replies.at(-1)!;
+    if (isFailure(results)) {
+      // One refused command stops a whole transaction, so each now gets an answer of its own.
+      for (const call of calls.toReversed()) this.queue.unshift({ ...call, mayShareTrip: false });
+      return;
+    }
+    let start = results.indexOf(LF) + 1;
+    for (const call of calls) settle(call, results.subarray(start, (start = replyEnd(results, start))));
+  }
+
+  private *renew(subscription: Outgoing): Steps<void> {
+    yield* this.deliveries.reconnect(subscription.db);
+    yield* this.deliveries.deliver(subscription);
+  }
+
+  private checkPulse(): void {
+    const { pulse, link } = this.deps;
+    if (this.trip === null || !pulse.isOverdue(this.trip.startTick)) return;
+    // The reply may have come while this thread was busy.
+    const { trip } = this;
+    link.channels.poll();
+    if (this.trip !== trip) return;
+    const error = pulse.timeoutError(this.deliveries.mayHaveRun);
+    if (this.receiver === null) this.failAll(error, pulse.timeoutError(false));
+    else this.end(error);
+  }
+
+  private giveUp({ calls, steps }: Trip, error: unknown): void {
+    const isUnknown = this.deps.link.isClosed && this.deliveries.mayHaveRun && calls[0]?.request.repeat === 'once';
+    this.trip = null;
+    steps.return();
+    this.deliveries.disconnect();
+    const text = 'The server has ended during the call, which may have run';
+    for (const call of calls)
+      call.reject(isUnknown ? skeinError('SKEIN_OUTCOME_UNKNOWN', text, { cause: error }) : error);
+    if (this.receiver !== null) this.end(error);
+  }
+
+  /** Rejects the calls that are under way with `error`, and those that were not sent with `unsentError`. */
+  private failAll(error: unknown, unsentError: unknown): void {
+    if (this.trip !== null) this.giveUp(this.trip, error);
+    this.deliveries.disconnect();
+    while (!this.queue.isEmpty()) this.queue.shift()!.reject(unsentError);
+    this.stopTimer();
+  }
+
+  private stopTimer(): void {
+    if (this.timer !== null) clearInterval(this.timer);
+    this.timer = null;
+  }
+}
+
+function goTogether(a: Call, b: Call): boolean {
+  return a.mayShareTrip && b.mayShareTrip && a.request.repeat === b.request.repeat && a.request.db === b.request.db;
+}
+
+/** `refusal` is the reply to a command that has made its transaction fail. */
+function settle(call: Call, reply: Buffer, refusal?: Buffer): void {
+  try {
+    call.resolve(replyValue(reply, 0, call.wantsBuffers));
+  } catch (error) {
+    call.reject(withCause(error as Error, refusal && replyError(errorText(refusal))));
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Four workers of node:cluster count on one directory, and the primary kills the owner again and again. Arguments: the
+ * library, the directory, the number of kills. It prints a Result as JSON, or fails.
+ */
+import assert from 'node:assert/strict';
+import cluster, { type Worker } from 'node:cluster';
+import { once } from 'node:events';
+import { createRequire } from 'node:module';
+import type * as Library from '../../../src/embedded/package-entry.ts';
+import { pauseFor, TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
+
+export interface Result {
+  /** The shared count, and the sum of the counts of all workers that have lived. */
+  readonly total: number;
+  readonly sum: number;
+  /** The ms from each kill until a worker has been answered by the next owner. */
+  readonly pausesMs: number[];
+}
+
+const WORKERS = 4;
+const [library, dir, kills] = process.argv.slice(2);
+const open = () =>
+  (createRequire(import.meta.url)(library) as typeof Library).createServer({ dir, ownerTimeout: 120_000 });
+
+/** Each reply must be the worker's own last count plus one, so a write that is lost or repeated ends it. */
+async function count(): Promise<never> {
+  const { db } = await open();
+  const own = `worker:${cluster.worker!.id}`;
+  for (let count = 0; ; await pauseFor(1)) {
+    for (let i = 0; i < 4; i++) assert.equal(db.multi().incr('total').incr(own).exec()[1], ++count);
+    const promised = await Promise.all([1, 2, 3, 4].map(() => db.async.incr(`promised-${own}`)));
+    assert.deepEqual(promised, [count - 3, count - 2, count - 1, count]);
+    process.send!({ count, owner: Number(/process_id:(\d+)/.exec(String(db.call('INFO', 'server')))![1]) });
+  }
+}
+
+async function supervise(): Promise<Result> {
+  /** The last reports, by the ids of the workers. */
+  const reports = new Map<number, { count: number; owner: number }>();
+  const living = new Set<Worker>();
+  const start = (): void => void living.add(cluster.fork());
+  const kill = (worker: Worker): Promise<unknown> => {
+    living.delete(worker);
+    worker.process.kill('SIGKILL');
+    return once(worker.process, 'exit');
+  };
+  cluster.on('message', (worker, report) => reports.set(worker.id, report));
+  cluster.on('exit', (worker) => assert(!living.has(worker), 'a worker has failed'));
+  const ownerSeenBy = ({ id }: Worker) => [...living].find(({ process }) => process.pid === reports.get(id)?.owner);
+  const pausesMs: number[] = [];
+  for (let i = 0; i < WORKERS; i++) start();
+  while (pausesMs.length < Number(kills)) {
+    await waitUntil('all workers to count', () => [...living].every(ownerSeenBy), 4 * TIMEOUT_MS);
+    await pauseFor(Math.random() * 30);
+    const killedMs = performance.now();
+    await kill(ownerSeenBy([...living][0])!);
+    await waitUntil('the next owner', () => [...living].some(ownerSeenBy), 4 * TIMEOUT_MS);
+    pausesMs.push(Math.round(performance.now() - killedMs));
+    start();
+  }
+  await Promise.all([...living].map(kill));
+  await using server = await open();
+  const countOf = (key: string): number => Number(server.db.get(key));
+  for (const [id, { count }] of reports) assert(countOf(`worker:${id}`) >= count, 'an acknowledged write is lost');
+  const sum = server.db.keys('worker:*').reduce((all, key) => all + countOf(key), 0);
+  return { total: countOf('total'), sum, pausesMs };
+}
+
+if (cluster.isWorker) await count();
+else console.log(JSON.stringify(await supervise()));

@@ -1,0 +1,22 @@
+/** OWNER_KILLS sets how often the owner is killed. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { bundleLibrary } from '../../../build/cached-build.ts';
+import type { Result } from './counting-cluster.ts';
+import { newDirectory } from './surroundings.ts';
+
+const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
+
+test('four workers of node:cluster count exactly while their owner is killed', async ({ signal }) => {
+  const args = [join(import.meta.dirname, 'counting-cluster.ts'), await bundleLibrary(), newDirectory(), OWNER_KILLS];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
+  const { total, sum, pausesMs } = JSON.parse(stdout) as Result;
+  expect(total).toBe(sum);
+  expect(total).toBeGreaterThan(4 * pausesMs.length);
+  const sorted = pausesMs.toSorted((a, b) => a - b);
+  console.log(
+    `${sorted.length} kills, count ${total}, pauses: median ${sorted[sorted.length >> 1]} ms, max ${sorted.at(-1)} ms`,
+  );
+});
