@@ -112,7 +112,8 @@ ${budgetTable()}
 handle (int32)   | segment: 6 bits | 16-byte granule in the segment: 26 bits |     0 = null
 \`\`\`
 Segment = handle >>> 26, byte in the segment = (handle & 0x3ffffff) << 4, page number = handle >>> 8 (4 KiB). The segments belong to a
-pool that arenas share, and have at most 1 GiB; views begin at byte ${SEGMENT_LEAD_BYTES} of a buffer from the C library. Handles beyond 32 GiB are negative and are only compared for equality.
+pool that arenas share, and have at most 1 GiB. Segment 0 has only page 0; the others are numbered as they are opened. The buffer of a segment has its
+pages, then their part of the page table; in a buffer from the C library they begin at byte ${SEGMENT_LEAD_BYTES}. Handles beyond 32 GiB are negative and are only compared for equality.
 
 ## Arena: control area
 

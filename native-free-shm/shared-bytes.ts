@@ -1,43 +1,51 @@
 /**
- * Memory that threads share.
+ * Memory that threads share, and how it is taken from the system.
  *
- * By default its pages come from the C library, as for all buffers. That suits a process that creates it once. In a
- * program in which servers come and go (`giveBackPages`) it would do harm:
+ *   reserved    address space only. It costs nothing, except under `ulimit -v`
+ *   committed   may be written. Windows and `ulimit -d` count it from now on, and may refuse it
+ *   resident    has been written
  *
- * - The C library keeps the pages of collected buffers of up to 32 MiB, and clears the next buffer by writing. A
- *   thousand servers one after the other would commit gigabytes.
- * - The system counts address space of this kind as if it were used. A process with more of it than the machine has
- *   memory can start no other process (ENOMEM).
- *
- * Buffers that may grow have neither problem. But views that follow the length of such a buffer are forty times as
- * slow, so each view of shared memory has an explicit length.
+ * Large buffers are growable ones, also if they never grow. Others come from the C library, which keeps the pages of
+ * collected buffers, and whose mappings count when the process starts another. Views that follow the length of a
+ * growable buffer are forty times as slow, so each view of shared memory has an explicit length.
  */
+import { performance } from 'node:perf_hooks';
+import { canCommit, isGranted } from './system-room.ts';
 
 /** Smaller buffers are cleared in no time, so they are allocated as usual. */
 const MIN_BYTES = 100 * 1024;
+/** Without a gap Linux joins adjacent buffers, and may put a huge page over several small ones. */
+const GAP_BYTES = 64 * 1024;
+/** V8 ends the process if its heap cannot grow. So this much stays for heaps, buffers, and the thread that saves. */
+const ROOM_BYTES = 256 * 2 ** 20;
+/** A refusal costs system calls, and commands may ask all the time. */
+const ASK_AGAIN_MS = 100;
 
-let givesBack = false;
+const refusedAtMs = new WeakMap<SharedArrayBuffer, number>();
 
-/**
- * Makes memory that is allocated from now on go back to the system when it is collected, and not count before it is
- * used.
- */
-export function giveBackPages(): void {
-  givesBack = true;
-}
-
-/** Allocates zeroed shared memory. After `giveBackPages` it works like `sparseBytes`. */
-export function sharedBytes(bytes: number): SharedArrayBuffer {
-  return givesBack ? sparseBytes(bytes) : new SharedArrayBuffer(bytes);
-}
-
-/**
- * Allocates shared memory for a large table of which little is used. The C library would put huge pages behind it
- * (src/main.ts), and the first byte in use would cost 2 MiB.
- */
+/** Allocates zeroed shared memory, all of it committed. For more than 1 MiB use GrowingMemory. */
 export function sparseBytes(bytes: number): SharedArrayBuffer {
-  if (bytes < MIN_BYTES) return new SharedArrayBuffer(bytes);
-  return new SharedArrayBuffer(bytes, { maxByteLength: bytes });
+  return bytes < MIN_BYTES ? new SharedArrayBuffer(bytes) : reserveBytes(bytes, bytes);
+}
+
+/** Reserves `maxBytes`, and commits the first `bytes`. Throws a RangeError if the system refuses. */
+export function reserveBytes(maxBytes: number, bytes: number): SharedArrayBuffer {
+  return new SharedArrayBuffer(bytes, { maxByteLength: maxBytes + GAP_BYTES });
+}
+
+/**
+ * Commits the first `bytes` of a buffer from `reserveBytes`. Returns false if the system refuses, and with `leavesRoom`
+ * also if too little would be left for the rest of the process. Any thread may call it at any time.
+ */
+export function commitBytes(buffer: SharedArrayBuffer, bytes: number, leavesRoom: boolean): boolean {
+  const addedBytes = bytes - buffer.byteLength;
+  if (addedBytes <= 0) return true;
+  if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + ASK_AGAIN_MS) return false;
+  if (!leavesRoom || canCommit(addedBytes + ROOM_BYTES)) isGranted(() => buffer.grow(bytes));
+  // `grow` also fails if another thread has grown the buffer further.
+  if (buffer.byteLength >= bytes) return true;
+  refusedAtMs.set(buffer, performance.now());
+  return false;
 }
 
 /** Returns a Buffer over the memory from byte `from` to the end. */

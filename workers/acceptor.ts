@@ -1,9 +1,11 @@
 /** The main thread: starts the server. See src/server/main/acceptor.ts. */
 
+import { takeSegmentsFromLibc } from '../native-free-shm/memory/pool-segments.ts';
 import { informationWanted } from '../src/config/settings-parser.ts';
 import type { SettingName } from '../src/config/settings-table.ts';
 import { favourInlining } from '../src/env/compiler.ts';
 import { processHost } from '../src/env/host.ts';
+import { needsHugePagesFromLibc } from '../src/env/huge-pages.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
 import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
 
@@ -31,5 +33,6 @@ export async function startServer(args: readonly string[]): Promise<void> {
     import('../src/server/main/acceptor.ts'),
     import('../src/server/main/feature.ts'),
   ]);
+  if (needsHugePagesFromLibc()) takeSegmentsFromLibc();
   await new Acceptor(await prepareFeatures(FEATURES, start, processHost), workers, processHost).run();
 }

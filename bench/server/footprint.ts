@@ -5,7 +5,7 @@
  *   npm run bench -- footprint [--starts 11] [--servers 1000]
  */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -46,9 +46,10 @@ function start([, command]: Titled): Promise<ServerProcess> {
   return ServerProcess.start({ command, options: { appendonly: 'yes' }, startsOver: true });
 }
 
-async function startOnce(titled: Titled): Promise<{ readyMs: number; cpuMs: number }> {
+async function startOnce(titled: Titled): Promise<{ readyMs: number; cpuMs: number; committedMb: number }> {
   const server = await start(titled);
-  const stats = { readyMs: server.readyMs, cpuMs: cpuMs(server.pid) };
+  const [, committedKb] = /VmData:\s+(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))!;
+  const stats = { readyMs: server.readyMs, cpuMs: cpuMs(server.pid), committedMb: Number(committedKb) / 1024 };
   await server.stop();
   return stats;
 }
@@ -71,6 +72,7 @@ async function addProgram(): Promise<void> {
   for (const [title, name] of [
     ['ready after, ms', 'readyMs'],
     ['CPU until then, ms', 'cpuMs'],
+    ['committed MB, as `ulimit -d` counts them', 'committedMb'],
   ] as const) {
     const figures = results.map((stats) => stats[name]);
     addRow(title, figures);
@@ -93,6 +95,11 @@ function addLibrary(compileCache: string): void {
   addRow('the same with `NODE_COMPILE_CACHE`', [median(cached.map((run) => run.cpuMs[0]))]);
   addRow('the first: more resident MB', [median(runs.map((run) => run.residentMb[0] - run.beforeMb))]);
   addRow('a later one: CPU, ms', [median(runs.flatMap((run) => run.cpuMs.slice(1)))]);
+  const open = execFileSync(process.execPath, [join(import.meta.dirname, 'open-servers.cjs'), library]);
+  const { empty, withKey } = JSON.parse(String(open)) as Record<string, { committed: number; resident: number }>;
+  addRow('one of 20, empty: committed MB, with its heap', [empty.committed], 1);
+  addRow('one of 20, with a key: committed MB', [withKey.committed], 1);
+  addRow('one of 20, with a key: resident MB', [withKey.resident], 1);
   const { residentMb } = embed(servers, undefined, STEADY_ENGINE);
   for (const count of [Math.ceil(servers / 10), servers])
     addRow(`resident MB after ${count} servers, without V8's optimizers`, [residentMb[count - 1]]);

@@ -6,8 +6,8 @@
  *   page number      handle >>> 8                                                            4 KiB pages, 24 bits
  *
  *   of an arena      control: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
- *   of a pool        control words; the page table, with PAGE_WORDS Int32 words per 4 KiB page; segments of at most 1
- *                    GiB
+ *   of a pool        control words; segments of at most 1 GiB, each with its part of the page table, which has
+ *                    PAGE_WORDS Int32 words per 4 KiB page
  *
  * V8 loads an imported constant from memory, so the build writes the values into the code that uses them.
  */
@@ -25,6 +25,9 @@ export const SEGMENT_SHIFT = 26;
 export const OFFSET_MASK = 0x3ffffff;
 /** `handle >>> PAGE_SHIFT` is its page in the pool. */
 export const PAGE_SHIFT = 8;
+/** `page >>> PAGE_SEGMENT_SHIFT` is the segment of a page, and `page & PAGE_INDEX_MASK` its index there. */
+export const PAGE_SEGMENT_SHIFT = 18;
+export const PAGE_INDEX_MASK = 0x3ffff;
 export const GRANULE_BYTES = 16;
 export const SEGMENT_BYTES = 2 ** 30;
 export const MAX_SEGMENTS = 64;
@@ -98,7 +101,7 @@ export const COUNTER_FIELDS: readonly LayoutField[] = [
 
 export const PAGE_WORDS = 4;
 /** Word 0 of a page: bits 0..2 are its kind; the kind determines the rest. */
-const PAGE_META = 0;
+export const PAGE_META = 0;
 export const PAGE_NEXT = 1;
 export const PAGE_PREV = 2;
 export const PAGE_FREE_HEAD = 3;

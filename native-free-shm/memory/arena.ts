@@ -7,7 +7,7 @@
  *               state is in the page table words of their first two pages
  *   runs        whole pages for blocks over 16 KiB
  *   set aside   free runs that only this arena can use. They back the promise of `reserve`, because other arenas may
- *               empty the pool at any time. They are used only then, so they cost address space and no memory. A few
+ *               empty the pool at any time. They are used only then, so they are committed but not resident. A few
  *               empty slabs are kept there, too.
  *
  * All state is in shared memory; an Arena object only caches one thread's views. Everything runs under the shard's
@@ -43,12 +43,14 @@ import {
   OFFSET_MASK,
   PAGE_BYTES,
   PAGE_FREE_HEAD,
+  PAGE_INDEX_MASK,
   PAGE_IS_DIRTY,
+  PAGE_META,
   PAGE_NEXT,
   PAGE_PINS,
   PAGE_PREV,
+  PAGE_SEGMENT_SHIFT,
   PAGE_SHIFT,
-  PAGE_WORDS,
   PAGE2_BUMP,
   PAGE2_LIVE,
   PAGE2_OWNER,
@@ -61,6 +63,7 @@ import {
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
 import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
 import { PinnedBlocks } from './pinned-blocks.ts';
+import type { PageTable } from './segment-views.ts';
 import {
   CLASS_BLOCKS,
   CLASS_BYTES,
@@ -117,11 +120,11 @@ export function createArenaIn(pool: PoolMemory, usesSpare = false): ArenaMemory 
 /** One thread's access to an arena: allocates and frees its blocks. The caller must hold the shard's latch. */
 export class Arena {
   /** The views of the segments, indexed by segment number. */
-  readonly u8: Uint8Array[];
-  readonly i32: Int32Array[];
-  readonly f64: Float64Array[];
-  readonly buf: Buffer[];
-  readonly view: DataView[];
+  readonly u8: readonly Uint8Array[];
+  readonly i32: readonly Int32Array[];
+  readonly f64: readonly Float64Array[];
+  readonly buf: readonly Buffer[];
+  readonly view: readonly DataView[];
   readonly pool: PagePool;
   /**
    * Number of changes by this thread: shows whether an operation has changed anything
@@ -141,7 +144,9 @@ export class Arena {
   account = 0;
   private readonly ctl: Int32Array;
   private readonly counts: Float64Array;
-  private readonly table: Int32Array;
+  private readonly table: PageTable;
+  /** The paths of every command look up their part of the page table only once. */
+  private readonly tableParts: readonly Int32Array[];
   private readonly setAside: FreeRuns;
   private readonly usesSpare: boolean;
   private readonly pinned: PinnedBlocks;
@@ -157,6 +162,7 @@ export class Arena {
     this.ctl = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.counts = new Float64Array(memory.control, CONTROL_F64_BYTE);
     this.table = pool.table;
+    this.tableParts = pool.table.parts;
     this.setAside = new FreeRuns(this.ctl, this.table, KIND_SET_ASIDE);
     this.usesSpare = memory.usesSpare;
     this.pinned = new PinnedBlocks(this.ctl, this.table);
@@ -165,7 +171,7 @@ export class Arena {
   /**
    * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed
    * (rule "nothing fails under a latch"). Each request counts as at least 16 bytes. Returns false, and changes no
-   * block, if the pool is almost full. In fragmented memory a smaller `largestBytes` succeeds for longer.
+   * block, if the pool has too few pages. In fragmented memory a smaller `largestBytes` succeeds for longer.
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     this.mustBeWritable();
@@ -182,11 +188,11 @@ export class Arena {
   }
 
   /**
-   * Gives the pool back what a large reservation has set aside. This ends the promise of `reserve`, so call it between
-   * operations.
+   * Gives the pool back what a large reservation has set aside, or what may be spare pages. This ends the promise of
+   * `reserve`, so call it between operations.
    */
   trim(): void {
-    if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES) this.returnFreePages();
+    if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES || (this.usesSpare && this.pool.isTight)) this.returnFreePages();
   }
 
   get holdsPages(): boolean {
@@ -203,11 +209,12 @@ export class Arena {
   allocate(bytes: number): number {
     this.mustBeWritable();
     if (bytes > MAX_SMALL_BYTES) return this.allocateRun(bytes);
-    const { ctl, table } = this;
+    const { ctl } = this;
     const sizeClass = CLASS_OF[(bytes + 15) >> 4];
     let slab = ctl[CTL_PARTIAL + sizeClass];
     if (slab === 0) slab = this.openSlab(sizeClass, bytes);
-    const at = slab << 2;
+    const table = this.tableParts[slab >>> PAGE_SEGMENT_SHIFT];
+    const at = (slab & PAGE_INDEX_MASK) << 2;
     const free = table[at + PAGE_FREE_HEAD];
     let handle: number;
     if (free !== 0) {
@@ -250,16 +257,16 @@ export class Arena {
 
   /** Frees a block that the capture sink held. Unlike `release`, it bypasses the sink. */
   releaseHeld(handle: number): void {
-    const table = this.table;
+    const table = this.tableParts[handle >>> SEGMENT_SHIFT];
     const page = handle >>> PAGE_SHIFT;
-    const meta = table[page << 2];
+    const meta = table[(page & PAGE_INDEX_MASK) << 2];
     if ((meta & KIND_MASK) !== KIND_SLAB) {
       this.releaseRun(handle, meta);
       return;
     }
     const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
     const sizeClass = meta >>> SLAB_CLASS_SHIFT;
-    const at = slab << 2;
+    const at = (slab & PAGE_INDEX_MASK) << 2;
     const granule = (handle - (slab << PAGE_SHIFT)) | 0;
     const words = this.i32[handle >>> SEGMENT_SHIFT];
     const word = (handle & OFFSET_MASK) << 2;
@@ -276,7 +283,7 @@ export class Arena {
 
   /** Returns the usable bytes of a live block. */
   blockBytes(handle: number): number {
-    const meta = this.table[(handle >>> PAGE_SHIFT) << 2];
+    const meta = this.tableParts[handle >>> SEGMENT_SHIFT][((handle >>> PAGE_SHIFT) & PAGE_INDEX_MASK) << 2];
     if ((meta & KIND_MASK) === KIND_SLAB) return CLASS_BYTES[meta >>> SLAB_CLASS_SHIFT];
     if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
     return (meta >>> RUN_PAGES_SHIFT) * PAGE_BYTES;
@@ -299,11 +306,11 @@ export class Arena {
    */
   isInSparseSlab(handle: number): boolean {
     const page = handle >>> PAGE_SHIFT;
-    const meta = this.table[page << 2];
+    const meta = this.table.get(page, PAGE_META);
     if ((meta & KIND_MASK) !== KIND_SLAB) return false;
     const slab = page - ((meta >>> RUN_PAGES_SHIFT) & 15);
     const sizeClass = meta >>> SLAB_CLASS_SHIFT;
-    const isSparse = this.table[(slab << 2) + PAGE2_LIVE] * 5 <= CLASS_BLOCKS[sizeClass] * 4;
+    const isSparse = this.table.get(slab, PAGE2_LIVE) * 5 <= CLASS_BLOCKS[sizeClass] * 4;
     return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];
   }
 
@@ -342,7 +349,7 @@ export class Arena {
    * change.
    */
   pin(handle: number): void {
-    if ((this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) !== KIND_RUN)
+    if ((this.table.get(handle >>> PAGE_SHIFT, PAGE_META) & KIND_MASK) !== KIND_RUN)
       throw new Error(`arena: handle ${handle} cannot be pinned`);
     this.pinned.pin(handle);
   }
@@ -354,7 +361,9 @@ export class Arena {
 
   /** Returns true if the block is pinned. The caller must then change a copy, not the block itself. */
   isPinned(handle: number): boolean {
-    return (this.table[(handle >>> PAGE_SHIFT) << 2] & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0;
+    return (
+      (this.table.get(handle >>> PAGE_SHIFT, PAGE_META) & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0
+    );
   }
 
   /**
@@ -366,7 +375,7 @@ export class Arena {
     let freed = false;
     for (let handle = this.pinned.firstUnpinned(max); handle !== 0; handle = this.pinned.firstUnpinned(max)) {
       this.pinned.removeOrphan(handle);
-      this.freeRun(handle, this.table[(handle >>> PAGE_SHIFT) << 2]);
+      this.freeRun(handle, this.table.get(handle >>> PAGE_SHIFT, PAGE_META));
       freed = true;
     }
     this.mutations = mutations;
@@ -454,12 +463,11 @@ export class Arena {
     const slab = this.takePages(SLAB_PAGES);
     if (slab === 0) throw new ArenaFullError(bytes);
     const table = this.table;
-    const at = slab << 2;
     for (let i = 0; i < SLAB_PAGES; i++)
-      table[at + i * PAGE_WORDS] = KIND_SLAB | (i << RUN_PAGES_SHIFT) | (sizeClass << SLAB_CLASS_SHIFT);
-    table[at + PAGE_FREE_HEAD] = 0;
-    table[at + PAGE2_LIVE] = 0;
-    table[at + PAGE2_BUMP] = 0;
+      table.set(slab + i, PAGE_META, KIND_SLAB | (i << RUN_PAGES_SHIFT) | (sizeClass << SLAB_CLASS_SHIFT));
+    table.set(slab, PAGE_FREE_HEAD, 0);
+    table.set(slab, PAGE2_LIVE, 0);
+    table.set(slab, PAGE2_BUMP, 0);
     this.linkSlab(slab, sizeClass);
     return slab;
   }
@@ -467,11 +475,11 @@ export class Arena {
   private closeSlab(slab: number, sizeClass: number): void {
     this.unlinkSlab(slab, sizeClass);
     const table = this.table;
-    for (let i = 0; i < SLAB_PAGES; i++) table[(slab + i) << 2] = 0;
+    for (let i = 0; i < SLAB_PAGES; i++) table.set(slab + i, PAGE_META, 0);
     this.ctl[CTL_USED_PAGES] -= SLAB_PAGES;
     if (this.setAside.singleSlabs >= MAX_KEPT_SLABS) return this.pool.give(slab, SLAB_PAGES);
     this.setAside.link(slab, SLAB_PAGES);
-    table[(slab << 2) + PAGE_IS_DIRTY] = 1;
+    table.set(slab, PAGE_IS_DIRTY, 1);
   }
 
   /** Returns the first of `pages` pages, or 0 if there is no space. */
@@ -485,30 +493,30 @@ export class Arena {
       if (page === 0) return 0;
     }
     ctl[CTL_USED_PAGES] += pages;
-    this.table[(page << 2) + PAGE2_OWNER] = ctl[CTL_OWNER];
+    this.table.set(page, PAGE2_OWNER, ctl[CTL_OWNER]);
     return page;
   }
 
   private linkSlab(slab: number, sizeClass: number): void {
     const { ctl, table } = this;
     const head = ctl[CTL_PARTIAL + sizeClass];
-    table[(slab << 2) + PAGE_NEXT] = head;
-    table[(slab << 2) + PAGE_PREV] = 0;
-    if (head !== 0) table[(head << 2) + PAGE_PREV] = slab;
+    table.set(slab, PAGE_NEXT, head);
+    table.set(slab, PAGE_PREV, 0);
+    if (head !== 0) table.set(head, PAGE_PREV, slab);
     ctl[CTL_PARTIAL + sizeClass] = slab;
   }
 
   private unlinkSlab(slab: number, sizeClass: number): void {
     const { ctl, table } = this;
-    const next = table[(slab << 2) + PAGE_NEXT];
-    const previous = table[(slab << 2) + PAGE_PREV];
-    if (next !== 0) table[(next << 2) + PAGE_PREV] = previous;
-    if (previous !== 0) table[(previous << 2) + PAGE_NEXT] = next;
+    const next = table.get(slab, PAGE_NEXT);
+    const previous = table.get(slab, PAGE_PREV);
+    if (next !== 0) table.set(next, PAGE_PREV, previous);
+    if (previous !== 0) table.set(previous, PAGE_NEXT, next);
     else ctl[CTL_PARTIAL + sizeClass] = next;
   }
 
   private inFreeList(slab: number, granule: number): boolean {
-    let free = this.table[(slab << 2) + PAGE_FREE_HEAD];
+    let free = this.table.get(slab, PAGE_FREE_HEAD);
     for (let i = 0; free !== 0 && i <= SLAB_GRANULES; i++) {
       if (free === granule + 1) return true;
       const handle = ((slab << PAGE_SHIFT) + free - 1) | 0;
@@ -530,8 +538,8 @@ export class Arena {
     this.freeOrphans(ORPHANS_PER_ALLOCATION);
     const page = pages <= PAGES_PER_SEGMENT ? this.takePages(pages) : 0;
     if (page === 0) return 0;
-    this.table[page << 2] = KIND_RUN | (pages << RUN_PAGES_SHIFT);
-    this.table[(page << 2) + PAGE_PINS] = 0;
+    this.table.set(page, PAGE_META, KIND_RUN | (pages << RUN_PAGES_SHIFT));
+    this.table.set(page, PAGE_PINS, 0);
     this.count(pages * PAGE_BYTES, 1);
     const handle = page << PAGE_SHIFT;
     if (this.ctl[CTL_CAPTURE] !== 0) this.sink().allocated(handle);
@@ -540,7 +548,7 @@ export class Arena {
 
   private releaseRun(handle: number, meta: number): void {
     if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
-    if (this.table[((handle >>> PAGE_SHIFT) << 2) + PAGE2_OWNER] !== this.ctl[CTL_OWNER]) throw notLive(handle);
+    if (this.table.get(handle >>> PAGE_SHIFT, PAGE2_OWNER) !== this.ctl[CTL_OWNER]) throw notLive(handle);
     if (this.pinned.pins(handle) === 0) return this.freeRun(handle, meta);
     this.mutations++;
     this.pinned.addOrphan(handle);

@@ -17,8 +17,9 @@
  */
 
 import { LastView } from '../bytes.ts';
-import { PAGE_BYTES, PAGES_PER_SEGMENT, SEGMENT_BYTES } from './arena-layout.ts';
+import { PAGE_BYTES, PAGES_PER_SEGMENT } from './arena-layout.ts';
 import { createPoolMemory, PagePool, type PoolMemory } from './page-pool.ts';
+import { MAX_POOL_BYTES } from './pool-segments.ts';
 
 /** Indexes of the words in control memory. */
 export interface ChainWords {
@@ -47,9 +48,7 @@ const offsetOf = (page: number): number => (page % PAGES_PER_SEGMENT) * PAGE_BYT
 
 /** Creates a pool that has just enough space for `chains` chains of this shape. */
 export function createChainPool({ blockBytes, blocks }: ChainShape, chains: number): PoolMemory {
-  const bytes = pagesOf(blockBytes) * PAGE_BYTES;
-  // The first page of a pool is not available.
-  return createPoolMemory(Math.min(chains * blocks * bytes + bytes, 64 * SEGMENT_BYTES));
+  return createPoolMemory(Math.min(chains * blocks * pagesOf(blockBytes) * PAGE_BYTES, MAX_POOL_BYTES));
 }
 
 /** Prepares the words of a new chain, which are 0. Its first byte will be at position 0. */
@@ -179,6 +178,11 @@ export abstract class ChainAppender {
     if (missingBytes > 0) this.pool.prefault(missingBytes);
   }
 
+  /** Returns true if the pool has blocks for `bytes` bytes now. It grows for that. */
+  protected hasBlocksFor(bytes: number): boolean {
+    return this.pool.hasRoomForLogs(bytes, pagesOf(this.blockBytes));
+  }
+
   /** Gives the blocks back that nobody needs any more. The caller holds the owner's lock. */
   trim(): void {
     releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock());
@@ -250,6 +254,7 @@ export abstract class ChainAppender {
     const page = this.chain.i32[this.chain.blockTable + (number % this.blocks)];
     const segment = segmentOf(page);
     const base = offsetOf(page);
+    this.pool.follow();
     this.blockNumber = number;
     this.bytes = this.segments[segment];
     this.view = this.segmentViews[segment];
@@ -278,10 +283,12 @@ export abstract class ChainAppender {
    */
   private takeBlock(): number {
     const { i32, f64, blockTable, floorBlock, topBlock } = this.chain;
-    releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock() - 1);
-    if (f64[floorBlock] < this.firstKeptBlock()) return i32[blockTable + (f64[floorBlock]++ % this.blocks)];
+    // The block of a tight pool may be a spare one, which must go back as soon as there are others.
+    const firstKept = this.firstKeptBlock();
+    releaseBlocks(this.pool, this.shape, this.chain, this.pool.isTight ? firstKept : firstKept - 1);
+    if (f64[floorBlock] < firstKept) return i32[blockTable + (f64[floorBlock]++ % this.blocks)];
     const isFull = f64[topBlock] + 1 - f64[floorBlock] >= this.blocks;
-    const page = isFull ? 0 : this.pool.take(pagesOf(this.blockBytes), true);
+    const page = isFull ? 0 : this.pool.takeForLog(pagesOf(this.blockBytes));
     if (page === 0) throw new Error('the log is full: more was appended than reserved');
     return page;
   }

@@ -27,6 +27,7 @@ import {
   SLAB_BYTES,
   SLAB_PAGES,
 } from './arena-layout.ts';
+import type { PageTable } from './segment-views.ts';
 import { CLASS_COUNT, MAX_SMALL_BYTES, WORST_INFLATION } from './size-classes.ts';
 
 const META = 0;
@@ -55,10 +56,10 @@ for (let bin = 0; bin <= BINS; bin++) {
 export class FreeRuns {
   readonly kind: number;
   private readonly ctl: Int32Array;
-  private readonly table: Int32Array;
+  private readonly table: PageTable;
 
   /** `ctl` has FREE_RUNS_WORDS words. `kind` marks the runs in the page table. */
-  constructor(ctl: Int32Array, table: Int32Array, kind: number) {
+  constructor(ctl: Int32Array, table: PageTable, kind: number) {
     this.ctl = ctl;
     this.table = table;
     this.kind = kind;
@@ -83,9 +84,17 @@ export class FreeRuns {
     return this.lengthOf(this.headOfLongest());
   }
 
+  /** Returns a lower bound of the pages that `take` can hand out in pieces of `pages` pages. */
+  pagesInPieces(pages: number): number {
+    let sum = 0;
+    for (let bin = binOf(pages); bin < BINS; bin++)
+      sum += Math.max(this.ctl[CTL_BIN_PAGES + bin] - this.ctl[CTL_BIN_RUNS + bin] * (pages - 1), 0);
+    return sum;
+  }
+
   /** Returns the pages of the run that begins or ends at `page`, or 0 if `page` is 0. */
   lengthOf(page: number): number {
-    return this.table[page << 2] >>> LENGTH_SHIFT;
+    return this.table.get(page, META) >>> LENGTH_SHIFT;
   }
 
   /**
@@ -113,26 +122,25 @@ export class FreeRuns {
 
   /** Returns true if a run of this list begins just behind the pages, or ends just before them. */
   touches(page: number, pages: number): boolean {
-    return this.runBefore(page) !== 0 || this.beginsAt(page + pages);
+    return this.runBefore(page) !== 0 || this.beginsBehind(page + pages - 1);
   }
 
-  private beginsAt(page: number): boolean {
-    if ((page & (PAGES_PER_SEGMENT - 1)) === 0 || page << 2 >= this.table.length) return false;
-    return (this.table[page << 2] & KIND_MASK) === this.kind;
+  private beginsBehind(page: number): boolean {
+    return !this.table.isLast(page) && (this.table.get(page + 1, META) & KIND_MASK) === this.kind;
   }
 
   /** Returns the first pages of all runs. */
   all(): number[] {
     const runs: number[] = [];
     for (let bin = 0; bin < BINS; bin++)
-      for (let run = this.ctl[CTL_BIN_HEAD + bin]; run !== 0; run = this.table[(run << 2) + NEXT]) runs.push(run);
+      for (let run = this.ctl[CTL_BIN_HEAD + bin]; run !== 0; run = this.table.get(run, NEXT)) runs.push(run);
     return runs;
   }
 
   /** Returns the first page of the run that ends just before `page` in the same segment, or 0. */
   runBefore(page: number): number {
     if ((page & (PAGES_PER_SEGMENT - 1)) === 0) return 0;
-    const meta = this.table[(page - 1) << 2];
+    const meta = this.table.get(page - 1, META);
     return (meta & KIND_MASK) === this.kind ? page - (meta >>> LENGTH_SHIFT) : 0;
   }
 
@@ -145,7 +153,7 @@ export class FreeRuns {
       page = before;
     }
     const behind = page + pages;
-    if (this.beginsAt(behind)) {
+    if (this.beginsBehind(behind - 1)) {
       const length = this.lengthOf(behind);
       this.unlink(behind, length);
       pages += length;
@@ -170,8 +178,8 @@ export class FreeRuns {
     const table = this.table;
     let run = this.ctl[CTL_BIN_HEAD + bin];
     while (run !== 0 && tries-- > 0) {
-      if (table[run << 2] >>> LENGTH_SHIFT >= pages) return run;
-      run = table[(run << 2) + NEXT];
+      if (table.get(run, META) >>> LENGTH_SHIFT >= pages) return run;
+      run = table.get(run, NEXT);
     }
     return 0;
   }
@@ -193,12 +201,11 @@ export class FreeRuns {
     const { ctl, table } = this;
     const bin = binOf(pages);
     const head = ctl[CTL_BIN_HEAD + bin];
-    const at = page << 2;
-    table[at + META] = this.kind | (pages << LENGTH_SHIFT);
-    table[(page + pages - 1) << 2] = this.kind | (pages << LENGTH_SHIFT);
-    table[at + NEXT] = head;
-    table[at + PREV] = 0;
-    if (head !== 0) table[(head << 2) + PREV] = page;
+    table.set(page, META, this.kind | (pages << LENGTH_SHIFT));
+    table.set(page + pages - 1, META, this.kind | (pages << LENGTH_SHIFT));
+    table.set(page, NEXT, head);
+    table.set(page, PREV, 0);
+    if (head !== 0) table.set(head, PREV, page);
     ctl[CTL_BIN_HEAD + bin] = page;
     ctl[CTL_BIN_RUNS + bin]++;
     ctl[CTL_BIN_PAGES + bin] += pages;
@@ -210,13 +217,12 @@ export class FreeRuns {
   private unlink(page: number, pages: number): void {
     const { ctl, table } = this;
     const bin = binOf(pages);
-    const at = page << 2;
-    const next = table[at + NEXT];
-    const previous = table[at + PREV];
-    table[at + META] = 0;
-    table[(page + pages - 1) << 2] = 0;
-    if (next !== 0) table[(next << 2) + PREV] = previous;
-    if (previous !== 0) table[(previous << 2) + NEXT] = next;
+    const next = table.get(page, NEXT);
+    const previous = table.get(page, PREV);
+    table.set(page, META, 0);
+    table.set(page + pages - 1, META, 0);
+    if (next !== 0) table.set(next, PREV, previous);
+    if (previous !== 0) table.set(previous, NEXT, next);
     else ctl[CTL_BIN_HEAD + bin] = next;
     if (--ctl[CTL_BIN_RUNS + bin] === 0) ctl[CTL_BITMAP + (bin >> 5)] &= ~(1 << (bin & 31));
     ctl[CTL_BIN_PAGES + bin] -= pages;
@@ -232,7 +238,7 @@ export class FreeRuns {
   canServe(bytes: number, largestBytes: number): boolean {
     const longest = this.headOfLongest();
     if (longest === 0) return false;
-    if (this.table[longest << 2] >>> LENGTH_SHIFT >= pagesInOneRun(bytes)) return true;
+    if (this.table.get(longest, META) >>> LENGTH_SHIFT >= pagesInOneRun(bytes)) return true;
     const slotsNeeded = CLASS_COUNT + Math.ceil(bytes / (MAX_SMALL_BYTES + 1));
     const slotsSuffice = this.ctl[CTL_FREE_SLOTS] > slotsNeeded;
     const max = Math.ceil(Math.min(bytes, largestBytes) / PAGE_BYTES);

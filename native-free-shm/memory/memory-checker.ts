@@ -38,7 +38,6 @@ import {
   PAGE_FREE_HEAD,
   PAGE_NEXT,
   PAGE_PREV,
-  PAGE_WORDS,
   PAGE2_BUMP,
   PAGE2_LIVE,
   PAGE2_OWNER,
@@ -52,6 +51,7 @@ import {
 } from './arena-layout.ts';
 import { BIN_LOWEST, binOf } from './free-runs.ts';
 import { PagePool, POOL_LISTS } from './page-pool.ts';
+import type { PageTable } from './segment-views.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, CLASS_GRANULES } from './size-classes.ts';
 
 const MAX_CHECKED_PAGES = 65536;
@@ -75,8 +75,8 @@ export function checkMemory(memory: ArenaMemory, visit: (handle: number) => void
 class Walk {
   private readonly ctl: Int32Array;
   private readonly counts: Float64Array;
-  private readonly table: Int32Array;
-  private readonly segments: Int32Array[];
+  private readonly table: PageTable;
+  private readonly segments: readonly Int32Array[];
   private readonly visit: (handle: number) => void;
   private readonly poolCtl: Int32Array;
   /** The lengths of the free runs that no list has named yet, by their first page. */
@@ -89,6 +89,7 @@ class Walk {
     this.ctl = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.counts = new Float64Array(memory.control, CONTROL_F64_BYTE);
     const pool = PagePool.of(memory.pool);
+    pool.follow();
     this.table = pool.table;
     this.segments = pool.i32;
     this.poolCtl = new Int32Array(memory.pool.control);
@@ -264,7 +265,7 @@ class Walk {
   }
 
   private word(page: number, offset: number): number {
-    return this.table[page * PAGE_WORDS + offset];
+    return this.table.get(page, offset);
   }
 }
 

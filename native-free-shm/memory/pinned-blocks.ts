@@ -18,28 +18,29 @@
  * Invariant 4: a thread that gives up needs no cleanup: only its pin keeps a private block.
  */
 import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV, PAGE_SHIFT } from './arena-layout.ts';
+import type { PageTable } from './segment-views.ts';
 
 /** The pins and orphans of one arena. Methods take block handles; `unpin` throws if the block has no pin. */
 export class PinnedBlocks {
   private readonly ctl: Int32Array;
-  private readonly table: Int32Array;
+  private readonly table: PageTable;
 
-  constructor(ctl: Int32Array, table: Int32Array) {
+  constructor(ctl: Int32Array, table: PageTable) {
     this.ctl = ctl;
     this.table = table;
   }
 
   pin(handle: number): void {
-    Atomics.add(this.table, ((handle >>> PAGE_SHIFT) << 2) + PAGE_PINS, 1);
+    this.table.add(handle >>> PAGE_SHIFT, PAGE_PINS, 1);
   }
 
   unpin(handle: number): void {
-    const before = Atomics.sub(this.table, ((handle >>> PAGE_SHIFT) << 2) + PAGE_PINS, 1);
+    const before = this.table.add(handle >>> PAGE_SHIFT, PAGE_PINS, -1);
     if (before <= 0) throw new Error(`arena: block ${handle} was not pinned`);
   }
 
   pins(handle: number): number {
-    return Atomics.load(this.table, ((handle >>> PAGE_SHIFT) << 2) + PAGE_PINS);
+    return this.table.load(handle >>> PAGE_SHIFT, PAGE_PINS);
   }
 
   /** Adds a live run that is not in the data to the orphans. */
@@ -47,19 +48,19 @@ export class PinnedBlocks {
     const { ctl, table } = this;
     const page = handle >>> PAGE_SHIFT;
     const head = ctl[CTL_ORPHANS];
-    table[(page << 2) + PAGE_NEXT] = head;
-    table[(page << 2) + PAGE_PREV] = 0;
-    if (head !== 0) table[(head << 2) + PAGE_PREV] = page;
+    table.set(page, PAGE_NEXT, head);
+    table.set(page, PAGE_PREV, 0);
+    if (head !== 0) table.set(head, PAGE_PREV, page);
     ctl[CTL_ORPHANS] = page;
   }
 
   removeOrphan(handle: number): void {
     const { ctl, table } = this;
     const page = handle >>> PAGE_SHIFT;
-    const next = table[(page << 2) + PAGE_NEXT];
-    const previous = table[(page << 2) + PAGE_PREV];
-    if (next !== 0) table[(next << 2) + PAGE_PREV] = previous;
-    if (previous !== 0) table[(previous << 2) + PAGE_NEXT] = next;
+    const next = table.get(page, PAGE_NEXT);
+    const previous = table.get(page, PAGE_PREV);
+    if (next !== 0) table.set(next, PAGE_PREV, previous);
+    if (previous !== 0) table.set(previous, PAGE_NEXT, next);
     else if (ctl[CTL_ORPHANS] === page) ctl[CTL_ORPHANS] = next;
     else throw new Error(`arena: block ${handle} is not an orphan`);
   }
@@ -68,7 +69,7 @@ export class PinnedBlocks {
   firstUnpinned(max: number): number {
     const { ctl, table } = this;
     let checked = 0;
-    for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < max; page = table[(page << 2) + PAGE_NEXT]) {
+    for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < max; page = table.get(page, PAGE_NEXT)) {
       if (this.pins(page << PAGE_SHIFT) === 0) return page << PAGE_SHIFT;
       checked++;
     }

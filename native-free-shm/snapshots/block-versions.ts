@@ -125,7 +125,7 @@ export class BlockVersions implements CaptureSink {
   begin(epoch: number, limitBytes: number): number {
     const { words } = this;
     if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
-    // The other half is for the CopyOnWriteStore, which cannot give up.
+    // The CopyOnWriteStore and the logs need pages, too.
     words[WORD.limit] = Math.min(limitBytes, this.store.pool.capacityBytes / 8);
     const reader = this.newRecord(epoch);
     this.link(words[WORD.newest], reader);

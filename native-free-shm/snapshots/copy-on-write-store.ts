@@ -11,10 +11,10 @@
  *
  * One object per thread and shard; everything runs under the shard's latch.
  *
- * Invariant 1: a block that existed at the beginning and has no note is unchanged.
+ * Invariant 1: a block that existed at the beginning and has no note is unchanged, unless the snapshot has given up.
  * Invariant 2: a note with a copy or HELD stays until the end, even if the handle is used again.
  */
-import { Arena, type ArenaMemory, createArenaIn } from '../memory/arena.ts';
+import { Arena, ArenaFullError, type ArenaMemory, createArenaIn } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 import type { PoolMemory } from '../memory/page-pool.ts';
 import { HashTable } from '../tables/hash-table.ts';
@@ -26,12 +26,13 @@ const NOTE_BYTES = 16;
 const KEY_AT = 12;
 const KEY_BYTES = 4;
 const HELD = 1 << 24;
-const WORDS_BYTES = 48;
+const WORDS_BYTES = 56;
 /** Float64 words. "Others" are the readers of block-versions.ts. */
 const CAPTURING = 1;
 const STORED_BY_OTHERS = 2;
 const HELD_BY_OTHERS = 3;
 const REQUESTED_GRANULES = 4;
+const HAS_GIVEN_UP = 5;
 /** The space to reserve besides a copy: for its note, and for growth of the table. */
 const NOTE_CAPACITY_BYTES = 512 * 1024;
 
@@ -92,10 +93,22 @@ export class CopyOnWriteStore implements CaptureSink {
     return this.counts[CAPTURING] !== 0;
   }
 
+  /** True if there was no memory for old bytes. The snapshot must not be read then, but be ended and cleared. */
+  get hasGivenUp(): boolean {
+    return this.counts[HAS_GIVEN_UP] !== 0;
+  }
+
   /** Begins the snapshot. */
   begin(): void {
     if (this.words[0] !== 0) throw new Error('snapshot: the last one has not been cleared');
-    this.words[0] = this.table.create();
+    this.counts[HAS_GIVEN_UP] = 0;
+    try {
+      // A reservation would set megabytes aside, also in a shard that does not change.
+      this.words[0] = this.table.create();
+    } catch (error) {
+      if (!(error instanceof ArenaFullError)) throw error;
+      this.counts[HAS_GIVEN_UP] = 1;
+    }
     this.counts[0] = 0;
     this.counts[CAPTURING] = 1;
     this.live.beginCapture();
@@ -171,6 +184,7 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   noteOf(handle: number): number {
+    if (this.words[0] === 0) return 0;
     this.key.writeInt32LE(handle, 0);
     return this.table.find(this.words[0], hashOfHandle(handle), this.key, 0, KEY_BYTES);
   }
@@ -196,19 +210,17 @@ export class CopyOnWriteStore implements CaptureSink {
   // ---- CaptureSink
 
   allocated(handle: number): void {
-    if (this.noteOf(handle) !== 0) return;
-    this.requireCapacity(0);
+    if (this.noteOf(handle) !== 0 || !this.reserve(0)) return;
     this.addNote(handle, 0, 0);
-    this.updateGauge();
+    this.countKept();
   }
 
   changing(handle: number, buf: Buffer, start: number, bytes: number): void {
-    if (this.noteOf(handle) !== 0) return;
-    this.requireCapacity(bytes);
+    if (this.noteOf(handle) !== 0 || !this.reserve(bytes)) return;
     const copy = this.store.allocate(bytes);
     buf.copy(this.store.buf[copy >>> SEGMENT_SHIFT], (copy & OFFSET_MASK) << 4, start, start + bytes);
     this.addNote(handle, 0, copy);
-    this.updateGauge();
+    this.countKept();
   }
 
   changingPart(handle: number, buf: Buffer, start: number, bytes: number): void {
@@ -218,10 +230,10 @@ export class CopyOnWriteStore implements CaptureSink {
   releasing(handle: number, _buf: Buffer, _start: number, bytes: number): boolean {
     const note = this.noteOf(handle);
     if (note === 0) {
-      this.requireCapacity(0);
+      if (!this.reserve(0)) return false;
       this.addNote(handle, HELD, 0);
       this.counts[0] += bytes;
-      this.updateGauge();
+      this.countKept();
       return true;
     }
     const i32 = this.store.i32[note >>> SEGMENT_SHIFT];
@@ -234,9 +246,20 @@ export class CopyOnWriteStore implements CaptureSink {
     return false;
   }
 
-  /** Throws if the store is full. Writes wait long before that, so this only catches what the gate cannot foresee. */
-  private requireCapacity(bytes: number): void {
-    if (!this.store.reserve(bytes + NOTE_CAPACITY_BYTES)) throw new Error('snapshot: no room for old bytes');
+  /** Gives up, and returns false, if the store is full. Writes wait long before that, unless one block is too long. */
+  private reserve(bytes: number): boolean {
+    if (!this.hasGivenUp && !this.store.reserve(bytes + NOTE_CAPACITY_BYTES)) this.counts[HAS_GIVEN_UP] = 1;
+    return !this.hasGivenUp;
+  }
+
+  private countKept(): void {
+    const { pool } = this.store;
+    if (pool.isTight) {
+      // The spare pages are not enough for a reservation in every shard.
+      this.store.returnFreePages();
+      this.gauge?.lowerBound(pool.shareBytes);
+    }
+    this.updateGauge();
   }
 }
 

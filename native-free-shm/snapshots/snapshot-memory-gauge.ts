@@ -60,6 +60,13 @@ export class SnapshotMemoryGauge {
     Atomics.store(this.words, this.at + BOUND, Math.min(Math.ceil(bytes / GRANULE_BYTES), 2 ** 31 - 1));
   }
 
+  /** Makes the bound at most `bytes`, if there is one. Any thread may call it. */
+  lowerBound(bytes: number): void {
+    const bound = Atomics.load(this.words, this.at + BOUND);
+    const granules = Math.max(granulesOf(bytes), 1);
+    if (bound > granules) Atomics.compareExchange(this.words, this.at + BOUND, bound, granules);
+  }
+
   /** Returns true if less than three quarters of the bound is in use or requested, or if there is no bound. */
   hasCapacity(): boolean {
     const bound = Atomics.load(this.words, this.at + BOUND);

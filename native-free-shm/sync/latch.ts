@@ -82,6 +82,7 @@ export class Latch {
   private readonly doorbells: readonly Doorbell[];
   private readonly heartbeats: Heartbeats | null;
   private readonly awaitReaders: () => void;
+  private readonly memory: { follow(): void } | null;
   private isSharing = false;
   /** The last value of this thread's flag. */
   private shares = 0;
@@ -92,7 +93,8 @@ export class Latch {
   /**
    * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread
    * number and has every thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop
-   * does not run. `awaitReaders` returns when no thread reads the memory without the latch.
+   * does not run. `awaitReaders` returns when no thread reads the memory without the latch. `memory` follows
+   * its growth whenever this thread gets the latch.
    */
   constructor(
     words: Int32Array,
@@ -101,6 +103,7 @@ export class Latch {
     doorbells: readonly Doorbell[],
     heartbeats: Heartbeats | null = null,
     awaitReaders: () => void = () => {},
+    memory: { follow(): void } | null = null,
   ) {
     if (!(me >= 1 && me <= MAX_THREAD)) throw new RangeError(`thread number ${me} is not in 1..${MAX_THREAD}`);
     if (index < 0 || index + LATCH_WORDS > words.length) throw new RangeError(`no latch at word ${index}`);
@@ -110,6 +113,7 @@ export class Latch {
     this.doorbells = doorbells;
     this.heartbeats = heartbeats;
     this.awaitReaders = awaitReaders;
+    this.memory = memory;
   }
 
   /**
@@ -144,7 +148,10 @@ export class Latch {
     Atomics.store(words, index + me * LINE_WORDS, (this.shares = (this.shares & 0xfffffff) + 1));
     this.isSharing = true;
     while (Atomics.load(words, index) === 0) {
-      if ((Atomics.load(words, sharers) & bit) !== 0) return true;
+      if ((Atomics.load(words, sharers) & bit) !== 0) {
+        this.memory?.follow();
+        return true;
+      }
       Atomics.or(words, sharers, bit);
     }
     this.stopSharing();
@@ -284,6 +291,7 @@ export class Latch {
     }
     if (closes && this.isClosed) words[index + CLOSED] = 0;
     if (words[index + HAS_READERS] !== 0) this.awaitReaders();
+    this.memory?.follow();
     return true;
   }
 

@@ -4,7 +4,7 @@
  *   Int32   [0] lock    [1] version, 0: no value yet    [2] length of the text
  *   bytes   the value as JSON, from byte TEXT_AT on
  */
-import { bufferOf, wordsOf } from '../shared-bytes.ts';
+import { GrowingMemory } from '../growing-memory.ts';
 import { underWordLock } from './word-lock.ts';
 
 const LOCK = 0;
@@ -21,15 +21,16 @@ export interface JsonCodec<T, Stored = unknown> {
 /** One thread's access to a value that is stored as JSON in shared memory. Any thread may read and write it. */
 export class SharedJson<T> {
   private readonly words: Int32Array;
-  private readonly bytes: Buffer;
+  private readonly memory: GrowingMemory;
   private readonly codec: JsonCodec<T> | undefined;
   private value: T | null = null;
   private parsedVersion = 0;
 
+  /** `memory` comes from createGrowingMemory. */
   constructor(memory: SharedArrayBuffer, codec?: JsonCodec<T>) {
     this.codec = codec;
-    this.words = wordsOf(memory);
-    this.bytes = bufferOf(memory);
+    this.memory = new GrowingMemory(memory);
+    this.words = this.memory.i32.subarray(0, TEXT_AT / 4);
   }
 
   /** A number that rises with each `write`. */
@@ -37,12 +38,12 @@ export class SharedJson<T> {
     return Atomics.load(this.words, VERSION);
   }
 
-  /** Stores the value for all threads. Returns false, and keeps the old one, if it is too long. */
+  /** Stores the value for all threads. Returns false, and keeps the old one, if there is no room for it. */
   write(value: T): boolean {
     const text = Buffer.from(JSON.stringify(this.codec ? this.codec.encode(value) : value));
-    if (TEXT_AT + text.length > this.bytes.length) return false;
+    if (!this.memory.reach(TEXT_AT + text.length)) return false;
     underWordLock(this.words, LOCK, () => {
-      text.copy(this.bytes, TEXT_AT);
+      text.copy(this.memory.bytes, TEXT_AT);
       this.words[LENGTH] = text.length;
       Atomics.add(this.words, VERSION, 1);
     });
@@ -58,7 +59,7 @@ export class SharedJson<T> {
   private parse(): void {
     const text = underWordLock(this.words, LOCK, () => {
       this.parsedVersion = this.version;
-      return this.bytes.toString('utf8', TEXT_AT, TEXT_AT + this.words[LENGTH]);
+      return this.memory.bytes.toString('utf8', TEXT_AT, TEXT_AT + this.words[LENGTH]);
     });
     const stored: unknown = JSON.parse(text);
     this.value = this.codec ? this.codec.decode(stored) : (stored as T);

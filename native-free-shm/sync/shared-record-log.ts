@@ -10,7 +10,7 @@
  * Invariant 3: when `change` has returned, every thread that calls `sync` knows the change.
  */
 
-import { bufferOf } from '../shared-bytes.ts';
+import { GrowingMemory } from '../growing-memory.ts';
 import { underWordLock } from './word-lock.ts';
 
 /** The number of Int32 words that the log uses. */
@@ -31,10 +31,17 @@ function recordBytes({ name, body }: LogRecord): number {
   return (HEAD_BYTES + name.length + (body?.length ?? 0) + 3) & ~3;
 }
 
+function bytesOfAll(records: readonly LogRecord[]): number {
+  return records.reduce((sum, one) => sum + recordBytes(one), 0);
+}
+
 /** Builds one thread's state from the records of the log. */
 export interface RecordReader {
-  /** Applies a record. `body` is a view of the log, so copy what must be kept, or see `whileUnchanged`. */
-  apply(kind: number, name: string, body: Buffer): void;
+  /**
+   * Applies a record. `body` is a view of the log from byte `at` on, so copy what must be kept, or see
+   * `whileUnchanged`.
+   */
+  apply(kind: number, name: string, body: Buffer, at: number): void;
   /** Forgets all records, because a new generation begins. */
   clear(): void;
   /** Returns the records that a new generation begins with. Their bodies are not ranges of the log. */
@@ -47,14 +54,16 @@ export interface RecordReader {
  */
 export class SharedRecordLog {
   private readonly words: Int32Array;
-  private readonly log: Buffer;
+  /** The bytes of the records, for a reader that has kept offsets. */
+  readonly memory: GrowingMemory;
   private readonly reader: RecordReader;
   private generation = 0;
   private at = 0;
 
+  /** `log` comes from createGrowingMemory. */
   constructor(words: Int32Array, log: SharedArrayBuffer, reader: RecordReader) {
     this.words = words;
-    this.log = bufferOf(log);
+    this.memory = new GrowingMemory(log);
     this.reader = reader;
   }
 
@@ -83,15 +92,15 @@ export class SharedRecordLog {
 
   /**
    * Appends the records that `decide` returns, and reads them. Other threads see all of them or none. `decide` runs
-   * under the lock and sees all earlier records. Returns false, and changes nothing, if the log is full.
+   * under the lock and sees all earlier records. Returns false, and changes nothing, if they find no room.
    */
   change(decide: () => readonly LogRecord[]): boolean {
     return underWordLock(this.words, LOCK, () => {
       this.readOn();
       const records = decide();
-      const bytes = records.reduce((sum, one) => sum + recordBytes(one), 0);
-      if (this.at + bytes > this.log.length) this.writeAnew();
-      if (this.at + bytes > this.log.length) return false;
+      const bytes = bytesOfAll(records);
+      if (!this.memory.reach(this.at + bytes)) this.writeAnew();
+      if (!this.memory.reach(this.at + bytes)) return false;
       for (const record of records) this.write(record);
       this.readOn();
       return true;
@@ -118,7 +127,8 @@ export class SharedRecordLog {
   }
 
   private readRecord(): void {
-    const { log, at } = this;
+    const { at } = this;
+    const log = this.memory.bytes;
     const nameEnd = at + HEAD_BYTES + log.readInt32LE(at + 4);
     const bodyEnd = nameEnd + log.readInt32LE(at + 8);
     this.at = (bodyEnd + 3) & ~3;
@@ -126,11 +136,13 @@ export class SharedRecordLog {
       log.readInt32LE(at),
       log.toString('latin1', at + HEAD_BYTES, nameEnd),
       log.subarray(nameEnd, bodyEnd),
+      nameEnd,
     );
   }
 
   private write(record: LogRecord): void {
-    const { log, words } = this;
+    const { words } = this;
+    const log = this.memory.bytes;
     const { kind, name, body } = record;
     const at = words[END];
     const length = body === null ? 0 : body.length;
@@ -145,6 +157,7 @@ export class SharedRecordLog {
   private writeAnew(): void {
     const { words } = this;
     const lasting = [...this.reader.lasting()];
+    if (!this.memory.reach(bytesOfAll(lasting))) return;
     words[GENERATION] = (words[GENERATION] + 1) | 0;
     words[END] = 0;
     for (const record of lasting) this.write(record);

@@ -24,7 +24,7 @@ const BUCKET_BYTES = 64;
 /** A cursor on one chain at a time. It has no lock: the caller must be the only user of the arena. */
 export class BucketChains {
   private readonly arena: Arena;
-  private readonly segments: Int32Array[];
+  private readonly segments: readonly Int32Array[];
   /** The open chain: the block (a page) of its home bucket, and the bucket's first word inside that block. */
   private home = 0;
   private homeWord = 0;

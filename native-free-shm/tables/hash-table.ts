@@ -27,6 +27,7 @@
 import { LastView } from '../bytes.ts';
 import type { Arena } from '../memory/arena.ts';
 import { type LayoutField, OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
+import { guessWords } from '../memory/segment-views.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
 import { BucketChains } from './bucket-chains.ts';
@@ -95,7 +96,7 @@ export const BUCKET_FIELDS: readonly LayoutField[] = [
  */
 export class HashTable {
   private readonly arena: Arena;
-  private readonly segments: Int32Array[];
+  private readonly segments: readonly Int32Array[];
   private readonly chains: BucketChains;
   private readonly views = new LastView();
   private readonly keyWord: number;
@@ -175,14 +176,15 @@ export class HashTable {
 
   /** Returns the handle of the home bucket of a hash. Reads no bucket. Without the latch the result is only a guess. */
   bucketOf(root: number, hash: number): number {
-    const r = this.segments[root >>> SEGMENT_SHIFT];
+    const r = guessWords(this.segments, root);
+    if (r === undefined) return 0;
     const rootAt = (root & OFFSET_MASK) << 2;
     const mask = r[rootAt + MASK];
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
     let page = r[rootAt + DIRECTORY];
     if (r[rootAt + DIRECTORY_PAGES] !== 0) {
-      const directory = this.segments[page >>> SEGMENT_SHIFT];
+      const directory = guessWords(this.segments, page);
       if (directory === undefined) return 0;
       page = directory[((page & OFFSET_MASK) << 2) + (home >>> PAGE_BUCKETS_SHIFT)];
     }
@@ -193,7 +195,7 @@ export class HashTable {
    * Returns the first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess.
    */
   likelyIn(bucket: number, hash: number): number {
-    const words = this.segments[bucket >>> SEGMENT_SHIFT];
+    const words = guessWords(this.segments, bucket);
     if (words === undefined) return 0;
     const at = (bucket & OFFSET_MASK) << 2;
     const top = hash >>> 24;

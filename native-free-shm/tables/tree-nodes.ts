@@ -62,8 +62,8 @@ export interface TieBreak {
 /** The base class of OrderedTree. It keeps the path of the last descent, which the next descent overwrites. */
 export class TreeNodes {
   protected readonly arena: Arena;
-  protected readonly i32: Int32Array[];
-  protected readonly f64: Float64Array[];
+  protected readonly i32: readonly Int32Array[];
+  protected readonly f64: readonly Float64Array[];
   private readonly tie: TieBreak;
   /**
    * The path of the last descent: inner nodes from the top, the child taken in each, their number, elements before the

@@ -43,8 +43,6 @@ export class EmbeddedHost implements Host {
    * are many.
    */
   weight: ArrayBuffer | null = new ArrayBuffer(WEIGHT_BYTES, { maxByteLength: WEIGHT_BYTES });
-  /** Hundreds of servers may wait for their collection, and a process has 128 TiB. */
-  readonly maxDataBytes = 8 * 2 ** 30;
   /** Resolves at the end of the server; rejects if it was a failure. */
   readonly closed: Promise<void>;
   readonly clock: SharedClock;

@@ -9,7 +9,6 @@
 
 import type { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
-import { giveBackPages } from '../../native-free-shm/shared-bytes.ts';
 import { reachableHost } from '../env/addresses.ts';
 import { FEATURES } from '../features/list.ts';
 import { Args } from '../resp/args.ts';
@@ -45,9 +44,6 @@ import { settingsOf } from './server-options.ts';
 import type { SharedClock } from './shared-clock.ts';
 import { checkOptionTypes, checkThreadsAllowed, startError, warnIfUnwatched } from './start-checks.ts';
 import { startThread } from './thread-server.ts';
-
-// Servers come and go in this process, so their memory must be given back.
-giveBackPages();
 
 /** Starts a server. Without options it listens on a free port, keeps everything in memory and logs nothing. */
 export async function createServer(options: ServerOptions = {}): Promise<SkeinServer> {

@@ -4,6 +4,7 @@
  */
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { PoolOptions, ThreadPool } from '../env/new-thread.ts';
+import { limitsOfThreads } from '../env/thread-memory.ts';
 
 declare function require(name: './thread-code.cjs'): Readonly<Record<string, string>>;
 
@@ -47,7 +48,8 @@ export function newThread(name: string, options: WorkerOptions = {}): Worker {
   const entry = `./${name}.cjs`;
   if (code[entry] === undefined) throw new Error(`workers/${name}.ts is missing in THREADS of build-library.ts`);
   const workerData = { code, entry, workerData: options.workerData };
-  return new Worker(LOADER, { ...withoutProgramOptions(), ...options, eval: true, workerData });
+  const resourceLimits = limitsOfThreads(1, options.resourceLimits);
+  return new Worker(LOADER, { ...withoutProgramOptions(), ...options, resourceLimits, eval: true, workerData });
 }
 
 /** Stands in for piscina, which finds its own files by their paths. This pool has one thread, whatever is asked for. */

@@ -1,6 +1,6 @@
 /** How much memory this process can use and address. */
-import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
+import { commitRoom, processLimit } from '../../native-free-shm/system-room.ts';
 import { containerMemoryLimit } from './memory-limit.ts';
 
 export interface AddressLimits {
@@ -14,23 +14,14 @@ export interface AddressLimits {
 export function addressLimits(): AddressLimits {
   return {
     memoryBytes: containerMemoryLimit() || totalmem(),
-    addressBytes: maxAddressBytes(),
+    addressBytes: processLimit('address space'),
   };
 }
 
-function maxAddressBytes(): number {
-  try {
-    return Number(/^Max address space +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1] ?? Infinity);
-  } catch {
-    // Only Linux has this file.
-    return Infinity;
-  }
-}
-
 /**
- * Returns the address space for a table that is rarely full: `wantedBytes`, or less under `ulimit -v`. It is a power of
- * two if that is.
+ * Returns true if Linux commits segments of 1 GiB that are never used: without `ulimit -d` and strict accounting, and
+ * with more memory than one of them.
  */
-export function tableCapacity({ addressBytes }: AddressLimits, wantedBytes: number): number {
-  return Math.min(wantedBytes, 2 ** Math.floor(Math.log2(addressBytes / 64)));
+export function grantsAnyCommit(): boolean {
+  return commitRoom() === Infinity && totalmem() >= 2 * 2 ** 30;
 }

@@ -28,8 +28,6 @@ export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
 export class ServerEndedError extends Error {}
 
 export interface Host {
-  /** The address space for the data of all shards, or Infinity for as much as the machine's memory allows. */
-  readonly maxDataBytes: number;
   readonly clock: Clock;
   /** True if the periodic tasks must not keep the process alive. */
   readonly letsProcessEnd?: boolean;
@@ -85,7 +83,6 @@ export interface Host {
 }
 
 export const processHost: Host = {
-  maxDataBytes: Number.POSITIVE_INFINITY,
   clock: systemClock,
   nowMicros: microsecondClock(systemClock),
   soon: (run) => void setImmediate(run),

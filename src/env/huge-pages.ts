@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
+import { grantsAnyCommit } from './address-space.ts';
 
 const MODE_FILE = '/sys/kernel/mm/transparent_hugepage/enabled';
 
@@ -22,8 +23,9 @@ export function wantsHugePages(): boolean {
 
 /**
  * Returns true if the C library has to ask for them, which it does for all of its memory. With `node:ffi` the server
- * asks by itself, and only for the pages of its data.
+ * asks by itself, and only for the pages of its data. The C library commits all segments at the start, so the system
+ * must allow that.
  */
 export function needsHugePagesFromLibc(): boolean {
-  return !isBuiltin('node:ffi') && wantsHugePages();
+  return !isBuiltin('node:ffi') && wantsHugePages() && grantsAnyCommit();
 }

@@ -4,6 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { limitsOfThreads } from './thread-memory.ts';
 
 const require = /* @__PURE__ */ createRequire(import.meta.url);
 /**
@@ -41,7 +42,7 @@ export interface PoolOptions extends Pick<WorkerOptions, 'workerData' | 'resourc
  * the thread.
  */
 export function newThread(name: string, options: WorkerOptions = {}): Worker {
-  return new Worker(entryOf(name), options);
+  return new Worker(entryOf(name), { ...options, resourceLimits: limitsOfThreads(1, options.resourceLimits) });
 }
 
 /** Starts a pool whose tasks go to the function that `workers/<name>.ts` exports. Throws if the system refuses. */
@@ -54,6 +55,7 @@ export function newPool<Task, Result>(
     name: 'runTask',
     idleTimeout: Number.POSITIVE_INFINITY,
     ...options,
+    resourceLimits: limitsOfThreads(Math.max(options.minThreads, 1), options.resourceLimits),
     filename: entryOf(name).href,
     // A thread that waits in its event loop collects its garbage meanwhile.
     atomics: 'disabled',

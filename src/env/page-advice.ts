@@ -11,13 +11,16 @@ const MADV_HUGEPAGE = 14;
  */
 export function pageDiscarder(): DiscardPages | null {
   const functions = libc();
-  return functions === null ? null : (bytes) => advise(functions, bytes, MADV_DONTNEED);
+  return functions === null ? null : (bytes) => advise(functions, bytes, bytes.length, MADV_DONTNEED);
 }
 
-/** Asks for huge pages behind `bytes`. Returns false if this process cannot, or the system has none. */
-export function preferHugePages(bytes: Uint8Array): boolean {
+/**
+ * Asks for huge pages behind the first `bytes` of a buffer, which need only be reserved. Returns false if this process
+ * cannot, or the system has none.
+ */
+export function preferHugePages(buffer: SharedArrayBuffer, bytes: number): boolean {
   const functions = libc();
-  return functions !== null && advise(functions, bytes, MADV_HUGEPAGE);
+  return functions !== null && advise(functions, new Uint8Array(buffer, 0, 0), bytes, MADV_HUGEPAGE);
 }
 
 /**
@@ -28,11 +31,11 @@ export function trimHeapsOfLibc(): void {
   libc()?.mallocTrim?.(0n);
 }
 
-/** Advises only on pages that lie wholly inside `bytes`: the rest of the others may be in use. */
-function advise({ pageBytes, addressOf, madvise }: Libc, bytes: Uint8Array, advice: number): boolean {
+/** Advises only on pages that lie wholly inside the `length` bytes at `first`: the rest of the others may be in use. */
+function advise({ pageBytes, addressOf, madvise }: Libc, first: Uint8Array, length: number, advice: number): boolean {
   const page = BigInt(pageBytes);
-  const address = addressOf(bytes);
+  const address = addressOf(first);
   const start = ((address + page - 1n) / page) * page;
-  const end = ((address + BigInt(bytes.length)) / page) * page;
+  const end = ((address + BigInt(length)) / page) * page;
   return end <= start || madvise(start, end - start, advice) === 0;
 }

@@ -23,3 +23,8 @@ export function isSystemError(thrown: unknown): thrown is NodeJS.ErrnoException 
 export function isRangeError(thrown: unknown): thrown is RangeError {
   return isError(thrown) && thrown.name === 'RangeError';
 }
+
+/** Returns true if the system has refused the memory for a buffer. */
+export function isAllocationFailure(thrown: unknown): thrown is RangeError {
+  return isRangeError(thrown) && thrown.message.includes('allocation failed');
+}

@@ -1,11 +1,13 @@
 /** Buffers in which no byte is written twice. So a waiting command can keep its arguments there, without a copy. */
+
 import { copyOf } from '../../native-free-shm/bytes.ts';
+import { newBuffer } from '../../native-free-shm/system-room.ts';
 
 const lasting = new WeakSet<ArrayBufferLike>();
 
 /** Allocates an uninitialized buffer in which the caller promises to write no byte twice. */
 export function lastingBuffer(bytes: number): Buffer {
-  const buf = Buffer.allocUnsafeSlow(bytes);
+  const buf = newBuffer(bytes);
   lasting.add(buf.buffer);
   return buf;
 }

@@ -14,7 +14,9 @@
  * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: bytes keep their offsets, only `buf` is
  *              replaced.
  */
+
 import { copyInto } from '../../native-free-shm/bytes.ts';
+import { newBuffer } from '../../native-free-shm/system-room.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
 
 const FIRST_BYTES = 256 * 1024;
@@ -455,7 +457,7 @@ export class ReplyWriter {
   }
 
   private replace(size: number): void {
-    this.buf = Buffer.allocUnsafeSlow(size);
+    this.buf = newBuffer(size);
     this.view = new DataView(this.buf.buffer, this.buf.byteOffset, size);
     this.limit = size;
     this.floor = 0;

@@ -59,7 +59,8 @@ const BANS: readonly Ban[] = [
   {
     what: 'files and sockets belong to the edges',
     pattern: /^import (?!type)[^;]*'node:(fs|net)(\/promises)?'/m,
-    allowed: edges,
+    // Every thread asks the system before it commits memory, so this must not depend on a parameter.
+    allowed: (path) => edges(path) || path === 'native-free-shm/system-room.ts',
   },
   {
     what: 'a test waits for a condition (test/support/wait-until.ts)',

@@ -163,6 +163,7 @@ export class LocalReads {
     let nowMs = clockMs;
     let isJournalled = false;
     for (let i = 0; i < heldCount; i++) {
+      ctx.spaces[held[i]].arena.pool.follow();
       // Blocked clients are served before anybody sees their element (rule "serve before release").
       if ((ctx.headerWords[held[i]][SHARD.interest] & INTEREST.settling) !== 0) return false;
       nowMs = Math.max(nowMs, ctx.headerTimes[held[i]][SHARD_F64.newestMs]);

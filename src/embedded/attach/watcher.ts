@@ -8,7 +8,9 @@
  *
  * Node.js closes a thread's ports after its last JavaScript has run, however it ends. So the closed port is proof.
  */
+
 import { Worker } from 'node:worker_threads';
+import { limitsOfThreads } from '../../env/thread-memory.ts';
 import { type Answer, CONTROL } from './link-memory.ts';
 
 /** `number` names the attached thread in later messages. */
@@ -74,6 +76,7 @@ export function startWatcher(control: SharedArrayBuffer, flags: SharedArrayBuffe
     eval: true,
     name: 'skein watcher',
     workerData: { control, flags },
+    resourceLimits: limitsOfThreads(1, { codeRangeSizeMb: 32 }),
     execArgv: [],
     env: {},
   });

@@ -7,7 +7,7 @@
  * All threads read and write under the lock.
  * Invariant 1: `order` has each slot once.
  */
-import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 /** The upper limit for acllog-max-len. */
@@ -70,7 +70,7 @@ export function createAclLog(): AclLogMemory {
   const control = new SharedArrayBuffer(CONTROL_WORDS * 4 + 8);
   const order = new Int32Array(control, ORDER * 4, ACL_LOG_SLOTS);
   for (let slot = 0; slot < ACL_LOG_SLOTS; slot++) order[slot] = slot;
-  return { control, slots: sparseBytes(ACL_LOG_SLOTS * SLOT_BYTES) };
+  return { control, slots: createGrowingMemory(ACL_LOG_SLOTS * SLOT_BYTES) };
 }
 
 /** A thread's view of the shared ACL log. Its public methods take the lock themselves. */
@@ -78,17 +78,13 @@ export class AclLog {
   private readonly words: Int32Array;
   private readonly order: Int32Array;
   private readonly nextId: Float64Array;
-  private readonly f64: Float64Array;
-  private readonly i32: Int32Array;
-  private readonly bytes: Buffer;
+  private readonly slots: GrowingMemory;
 
   constructor(memory: AclLogMemory) {
     this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.order = this.words.subarray(ORDER);
     this.nextId = new Float64Array(memory.control, CONTROL_WORDS * 4, 1);
-    this.f64 = doublesOf(memory.slots);
-    this.i32 = wordsOf(memory.slots);
-    this.bytes = bufferOf(memory.slots);
+    this.slots = new GrowingMemory(memory.slots);
   }
 
   /**
@@ -98,11 +94,12 @@ export class AclLog {
   add(refusal: Refusal, nowMs: number, maxEntries: number): void {
     const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, CAPACITIES[i]));
     underWordLock(this.words, LOCK, () => {
-      const { words, f64 } = this;
+      const { words } = this;
       const known = this.findAlike(refusal, texts, nowMs);
       if (known < 0) this.open(refusal, texts, nowMs);
       else this.makeNewest(known);
       const slot = this.order[words[ENTRIES] - 1];
+      const { f64 } = this.slots;
       f64[slot * SLOT_DOUBLES + D_COUNT]++;
       f64[slot * SLOT_DOUBLES + D_LAST] = nowMs;
       this.write(slot, 2, texts[2]);
@@ -129,16 +126,18 @@ export class AclLog {
     order[words[ENTRIES] - 1] = slot;
   }
 
-  /** Begins a new entry, which is the newest. There is always a free slot. */
+  /** Begins a new entry, which is the newest. Without memory for another slot it takes that of the oldest. */
   private open(refusal: Refusal, texts: readonly string[], nowMs: number): void {
+    if (!this.slots.reach((this.order[this.words[ENTRIES]] + 1) * SLOT_BYTES)) this.trim(this.words[ENTRIES] - 1);
     const slot = this.order[this.words[ENTRIES]++];
+    const { i32, f64 } = this.slots;
     const d = slot * SLOT_DOUBLES;
     const w = slot * SLOT_WORDS;
-    this.f64[d] = this.nextId[0]++;
-    this.f64[d + D_COUNT] = 0;
-    this.f64[d + D_FIRST] = nowMs;
-    this.i32[w + W_REASON] = REFUSAL_REASONS.indexOf(refusal.reason);
-    this.i32[w + W_CONTEXT] = REFUSAL_CONTEXTS.indexOf(refusal.context);
+    f64[d] = this.nextId[0]++;
+    f64[d + D_COUNT] = 0;
+    f64[d + D_FIRST] = nowMs;
+    i32[w + W_REASON] = REFUSAL_REASONS.indexOf(refusal.reason);
+    i32[w + W_CONTEXT] = REFUSAL_CONTEXTS.indexOf(refusal.context);
     for (let i = 0; i < texts.length; i++) this.write(slot, i, texts[i]);
   }
 
@@ -153,24 +152,27 @@ export class AclLog {
   }
 
   private write(slot: number, text: number, latin1: string): void {
-    this.i32[slot * SLOT_WORDS + W_LENGTHS + text] = this.bytes.write(latin1, textOffset(slot, text), 'latin1');
+    const { bytes, i32 } = this.slots;
+    i32[slot * SLOT_WORDS + W_LENGTHS + text] = bytes.write(latin1, textOffset(slot, text), 'latin1');
   }
 
   private text(slot: number, text: number): string {
+    const { bytes, i32 } = this.slots;
     const at = textOffset(slot, text);
-    return this.bytes.toString('latin1', at, at + this.i32[slot * SLOT_WORDS + W_LENGTHS + text]);
+    return bytes.toString('latin1', at, at + i32[slot * SLOT_WORDS + W_LENGTHS + text]);
   }
 
   private read(slot: number): AclLogEntry {
+    const { i32, f64 } = this.slots;
     const d = slot * SLOT_DOUBLES;
     const w = slot * SLOT_WORDS;
     return {
-      id: this.f64[d],
-      count: this.f64[d + D_COUNT],
-      firstMs: this.f64[d + D_FIRST],
-      lastMs: this.f64[d + D_LAST],
-      reason: REFUSAL_REASONS[this.i32[w + W_REASON]],
-      context: REFUSAL_CONTEXTS[this.i32[w + W_CONTEXT]],
+      id: f64[d],
+      count: f64[d + D_COUNT],
+      firstMs: f64[d + D_FIRST],
+      lastMs: f64[d + D_LAST],
+      reason: REFUSAL_REASONS[i32[w + W_REASON]],
+      context: REFUSAL_CONTEXTS[i32[w + W_CONTEXT]],
       object: this.text(slot, 0),
       user: this.text(slot, 1),
       client: this.text(slot, 2),

@@ -12,8 +12,9 @@
  *              a deleted user has no rights. So a session that refers to its user always has the present rights.
  * Invariant 3: records are read only under the lock of the log, because another thread may write the log anew.
  */
+
+import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
-import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
@@ -76,7 +77,7 @@ export type ListedUser = Pick<User, 'name' | 'number' | 'text'>;
 
 /** Allocates the shared memory for the users. `logBytes` is the capacity of the log of changes. */
 export function createUsers(logBytes = LOG_BYTES): UsersMemory {
-  return { control: new SharedArrayBuffer(CONTROL_WORDS * 4), log: sparseBytes(logBytes) };
+  return { control: new SharedArrayBuffer(CONTROL_WORDS * 4), log: createGrowingMemory(logBytes) };
 }
 
 export interface UsersDeps {
@@ -100,7 +101,6 @@ export class Users {
   private readonly words: Int32Array;
   private readonly log: SharedRecordLog;
   private readonly derivedKeys = new DerivedKeys();
-  private readonly bytes: Buffer;
   /** The offset in the log of the body of each user's newest record. The default user has none until it is changed. */
   private readonly bodies = new Map<string, number>();
   private readonly names = new Map<number, string>();
@@ -115,12 +115,11 @@ export class Users {
     this.default = this.newUser(DEFAULT_USER, DEFAULT_NUMBER);
     this.default.apply(OPEN_TO_ALL, false);
     this.objects.set(DEFAULT_NUMBER, new WeakRef(this.default));
-    this.bytes = bufferOf(deps.memory.log);
     this.server = this.newUser('', SERVER_NUMBER);
     this.server.apply(OPEN_TO_ALL, false);
     this.log = new SharedRecordLog(this.words, deps.memory.log, {
-      apply: (kind, name, body) => {
-        if (kind === RECORD.set) this.enter(name, body.byteOffset);
+      apply: (kind, name, _body, at) => {
+        if (kind === RECORD.set) this.enter(name, at);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
       },
@@ -128,6 +127,10 @@ export class Users {
       lasting: () => [...this.listed().map(recordOf), ...this.derivedKeys.historyPatterns.keys().map(historyRecord)],
     });
     this.sync();
+  }
+
+  private get bytes(): Buffer {
+    return this.log.memory.bytes;
   }
 
   // ---- reading

@@ -1,6 +1,6 @@
 /** Error replies that several families use, with the texts of Redis 7.2. The first word is the error code. */
 
-import { isError } from '../../env/thrown.ts';
+import { isAllocationFailure, isError } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
 import { CommandError } from './command-error.ts';
@@ -20,6 +20,7 @@ export const ERR = {
   OVER_MAXMEMORY: "OOM command not allowed when used memory > 'maxmemory'.",
   /** The memory of this shard is full, although `maxmemory` may allow more. */
   OOM: 'OOM not enough memory is left in the shard of this key',
+  NO_BUFFER: 'OOM the system has no memory for this request or its reply',
   /** All records of an operation must fit into the memory of the journal, because they are published together. */
   JOURNAL_FULL:
     'ERR the journal cannot take all that this command, transaction or script changes (some 3 GB in a shard)',
@@ -38,6 +39,7 @@ export function invalidExpireTime(commandName: string): string {
 export function exceptionError(name: string, error: unknown): string {
   if (error instanceof CommandError) return error.message;
   if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
+  if (isAllocationFailure(error)) return ERR.NO_BUFFER;
   return `ERR internal error in ${name}: ${isError(error) ? error.message : String(error)}`;
 }
 

@@ -326,7 +326,8 @@ export class Executor {
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
       if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return this.refuse(ERR.OOM);
-      if (!ctx.records.hasCapacity(shard, frame + SLACK_BYTES, ctx.isBatch)) return this.refuse(ERR.JOURNAL_FULL);
+      if (!ctx.records.hasCapacity(shard, frame + SLACK_BYTES, ctx.isBatch))
+        return this.refuse(this.journals[shard]?.isChainFull === false ? ERR.OOM : ERR.JOURNAL_FULL);
     }
     return true;
   }

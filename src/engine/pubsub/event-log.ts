@@ -17,9 +17,11 @@
  *              reports that and continues at the head.
  * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep,
  *              because each writer wakes the listening workers afterwards (`wakeListeners`).
+ * Invariant 4: the ring is committed during its first round. If the system refuses, the record is lost: the head jumps
+ *              to the front of the ring, more than a ring ahead of all readers.
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
-import { bufferOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 /** Kinds of records. */
@@ -105,7 +107,7 @@ export interface EventLogMemory {
 export function createEventLog(workers: number, ringBytes: number): EventLogMemory {
   if (ringBytes % 8 !== 0) throw new RangeError(`event log: ${ringBytes} bytes are no multiple of 8`);
   const words = WORKERS + workers;
-  return { control: new SharedArrayBuffer(words * 4 + (words & 1) * 4), ring: sharedBytes(ringBytes) };
+  return { control: new SharedArrayBuffer(words * 4 + (words & 1) * 4), ring: createGrowingMemory(ringBytes) };
 }
 
 const NO_BYTES = Buffer.alloc(0);
@@ -137,7 +139,8 @@ export const READ_LOST = 2;
 export class EventLog {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
-  private readonly ring: Buffer;
+  private readonly ring: GrowingMemory;
+  private readonly ringBytes: number;
   private readonly worker: number;
   private readonly wakeWorker: (worker: number) => void;
   /**
@@ -158,7 +161,8 @@ export class EventLog {
   constructor(memory: EventLogMemory, worker: number, wakeWorker: (worker: number) => void) {
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control, 0, 2);
-    this.ring = bufferOf(memory.ring);
+    this.ring = new GrowingMemory(memory.ring);
+    this.ringBytes = this.ring.capacityBytes;
     this.worker = worker;
     raiseWord(this.i32, STARTED, worker + 1);
     this.wakeWorker = wakeWorker;
@@ -166,7 +170,7 @@ export class EventLog {
 
   /** The max bytes of a record's a and b together. */
   get maxBytes(): number {
-    return this.ring.length / 2 - RECORD_HEADER_BYTES;
+    return this.ringBytes / 2 - RECORD_HEADER_BYTES;
   }
 
   /**
@@ -174,12 +178,12 @@ export class EventLog {
    * read yet.
    */
   get isInBurst(): boolean {
-    return this.unannouncedBytes > this.ring.length / 2;
+    return this.unannouncedBytes > this.ringBytes / 2;
   }
 
   /** The bytes that this batch can still append before it overwrites its own first record. */
   get burstCapacity(): number {
-    return this.ring.length - this.unannouncedBytes;
+    return this.ringBytes - this.unannouncedBytes;
   }
 
   // ---- listeners
@@ -266,10 +270,13 @@ export class EventLog {
     header.setUint32(B_BYTES, bBytes, true);
     lockWord(this.i32, LOCK);
     const head = this.f64[HEAD];
-    this.put(head, this.header, 0, RECORD_HEADER_BYTES);
-    this.put(head + RECORD_HEADER_BYTES, a, aStart, aEnd);
-    this.put(head + RECORD_HEADER_BYTES + aBytes, b, bStart, bEnd);
-    this.f64[HEAD] = head + bytes;
+    const at = head % this.ringBytes;
+    if (this.ring.reach(Math.min(at + bytes, this.ringBytes))) {
+      this.put(head, this.header, 0, RECORD_HEADER_BYTES);
+      this.put(head + RECORD_HEADER_BYTES, a, aStart, aEnd);
+      this.put(head + RECORD_HEADER_BYTES + aBytes, b, bStart, bEnd);
+      this.f64[HEAD] = head + bytes;
+    } else this.f64[HEAD] = head - at + 2 * this.ringBytes;
     unlockWord(this.i32, LOCK);
     Atomics.add(this.i32, VERSION, 1);
     this.unannouncedBytes += bytes;
@@ -279,10 +286,10 @@ export class EventLog {
   private readonly headerView = new DataView(this.header.buffer, this.header.byteOffset);
 
   private put(position: number, from: Buffer, start: number, end: number): void {
-    const at = position % this.ring.length;
-    const first = Math.min(end - start, this.ring.length - at);
-    copyInto(this.ring, at, from, start, first);
-    if (start + first < end) from.copy(this.ring, 0, start + first, end);
+    const at = position % this.ringBytes;
+    const first = Math.min(end - start, this.ringBytes - at);
+    copyInto(this.ring.bytes, at, from, start, first);
+    if (start + first < end) from.copy(this.ring.bytes, 0, start + first, end);
   }
 
   /**
@@ -327,7 +334,7 @@ export class EventLog {
     for (;;) {
       lockWord(this.i32, LOCK);
       const head = this.f64[HEAD];
-      const lost = head - this.cursor > this.ring.length;
+      const lost = head - this.cursor > this.ringBytes;
       const bytes = lost ? 0 : Math.min(head - this.cursor, SLICE_BYTES, this.copy.length - this.copyEnd);
       if (bytes > 0) this.take(bytes);
       if (lost) {
@@ -347,10 +354,10 @@ export class EventLog {
   }
 
   private take(bytes: number): void {
-    const at = this.cursor % this.ring.length;
-    const first = Math.min(bytes, this.ring.length - at);
-    this.ring.copy(this.copy, this.copyEnd, at, at + first);
-    if (first < bytes) this.ring.copy(this.copy, this.copyEnd + first, 0, bytes - first);
+    const at = this.cursor % this.ringBytes;
+    const first = Math.min(bytes, this.ringBytes - at);
+    this.ring.bytes.copy(this.copy, this.copyEnd, at, at + first);
+    if (first < bytes) this.ring.bytes.copy(this.copy, this.copyEnd + first, 0, bytes - first);
     this.copyEnd += bytes;
     this.cursor += bytes;
   }

@@ -24,7 +24,7 @@ export function createPubsubMemory(
 ): PubsubMemory {
   return {
     log: createEventLog(workers, logBytes),
-    registry: createRegistry(workers, registryBytes),
+    registry: createRegistry(registryBytes),
     tracking: createTrackingTable(workers, shards),
   };
 }

@@ -57,7 +57,8 @@ export class ReadTracking {
     const { table } = this.clients;
     if (this.listener !== null) this.clients.remember(this.listener, hash, buf, start, end);
     if (table.isFull(shard)) this.evictFrom(shard);
-    table.register(shard, hash, this.readerWorker);
+    // A key that cannot be tracked is invalidated at once, so that no client keeps it.
+    if (!table.register(shard, hash, this.readerWorker)) this.invalidate(hash);
   }
 
   /**
@@ -73,6 +74,10 @@ export class ReadTracking {
 
   private evictFrom(shard: number): void {
     const hash = this.clients.table.evict(shard);
-    if (hash !== null) this.log.append(EVENT.invalidateRead, -1, hash, -1, NO_KEY, 0, 0);
+    if (hash !== null) this.invalidate(hash);
+  }
+
+  private invalidate(hash: number): void {
+    this.log.append(EVENT.invalidateRead, -1, hash, -1, NO_KEY, 0, 0);
   }
 }

@@ -5,7 +5,7 @@
  *
  * Writers also learn here whether anybody wants a keyspace event, or the change of a key with a tracked prefix.
  *
- *   control   Int32: lock | roots of the tables | their counts of names | channels of keyspace events | prefixes of each length
+ *   control   Int32: lock | roots of the tables, 0 before their first name | their counts of names | channels of keyspace events | prefixes of each length
  *   arena     entries: hash, bytes of the name, topic, 1: overrun, position of the last record + 1 (two words), one
  *             count per worker, name
  *
@@ -22,6 +22,7 @@
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
+import { tableCapacity } from '../../../native-free-shm/system-room.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
@@ -62,13 +63,9 @@ export interface RegistryMemory {
   arena: ArenaMemory;
 }
 
-/** Returns the memory of an empty registry, with counts for `workers` workers. One thread calls it for all. */
-export function createRegistry(workers: number, arenaBytes = REGISTRY_BYTES): RegistryMemory {
-  const memory = { control: new SharedArrayBuffer(CONTROL_WORDS * 4), arena: createArenaMemory(arenaBytes) };
-  const words = new Int32Array(memory.control);
-  const table = new HashTable(new Arena(memory.arena), keyBytesAt(workers), keyBytesAt(workers));
-  for (let topic = 0; topic < TABLES; topic++) words[ROOTS + topic] = table.create();
-  return memory;
+/** Returns the memory of an empty registry. One thread calls it for all. */
+export function createRegistry(arenaBytes = REGISTRY_BYTES): RegistryMemory {
+  return { control: new SharedArrayBuffer(CONTROL_WORDS * 4), arena: createArenaMemory(tableCapacity(arenaBytes)) };
 }
 
 function keyBytesAt(workers: number): number {
@@ -147,12 +144,13 @@ export class SubscriptionRegistry {
 
   private adjust(topic: number, name: Buffer, by: number): boolean {
     const { table, arena, words } = this;
-    const root = words[ROOTS + tableOf(topic, name)];
+    const rootAt = ROOTS + tableOf(topic, name);
     const hash = this.hasher.hash(name, 0, name.length);
-    let entry = table.find(root, hash, name, 0, name.length);
+    let entry = this.find(tableOf(topic, name), name, 0, name.length);
     if (entry === 0) {
-      if (!arena.reserve(table.growthBytes(root, 1) + this.nameAt + name.length + 64)) return false;
-      entry = this.create(root, hash, name);
+      if (!arena.reserve(table.growthBytes(words[rootAt], 1) + this.nameAt + name.length + 64)) return false;
+      words[rootAt] ||= table.create();
+      entry = this.create(words[rootAt], hash, name);
       this.setWord(entry, ENTRY_TOPIC, topic);
       this.countName(topic, name, 1);
     }
@@ -160,7 +158,7 @@ export class SubscriptionRegistry {
     const counts = this.countsOf(entry);
     arena.i32[entry >>> SEGMENT_SHIFT][counts + this.worker] += by;
     if (by > 0 || this.receivers(entry) > 0) return true;
-    table.remove(root, hash, entry);
+    table.remove(words[rootAt], hash, entry);
     arena.release(entry);
     this.countName(topic, name, -1);
     return true;
@@ -369,7 +367,9 @@ export class SubscriptionRegistry {
   }
 
   private find(table: number, buf: Buffer, start: number, end: number): number {
-    return this.table.find(this.words[ROOTS + table], this.hasher.hash(buf, start, end), buf, start, end);
+    const root = this.words[ROOTS + table];
+    this.arena.pool.follow();
+    return root === 0 ? 0 : this.table.find(root, this.hasher.hash(buf, start, end), buf, start, end);
   }
 
   private word(entry: number, index: number): number {
@@ -389,6 +389,7 @@ export class SubscriptionRegistry {
   }
 
   private forEach(topic: number, visit: (entry: number) => void): void {
+    if (this.words[ROOTS + topic] === 0) return;
     let cursor = 0;
     do cursor = this.table.scan(this.words[ROOTS + topic], cursor, visit);
     while (cursor !== 0);

@@ -13,15 +13,15 @@
  * Invariant 2: a key is registered under the same hold of the latch that reads it, and invalidated under the same hold
  *              that changes it. So a client either reads the new value, or the change finds its key here.
  */
-import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+import { tableCapacity } from '../../../native-free-shm/system-room.ts';
 
 const SLOT_WORDS = 3;
 const LINE_WORDS = 16;
 const COUNT = 0;
 const HAND = 1;
-/** Slots of one shard's table. The system commits their memory when they are used. */
-const SLOTS = 1 << 21;
-const FULL_AT = SLOTS / 2;
+/** The size of one shard's table. It is committed as a whole for its first key. */
+const TABLE_BYTES = 2 ** 21 * SLOT_WORDS * 4;
 
 export interface TrackingMemory {
   tables: SharedArrayBuffer[];
@@ -37,7 +37,7 @@ const WORKER_WORDS = 16;
 /** Returns the memory of empty tables: one of a fixed size for each shard, and statistics for each worker. */
 export function createTrackingTable(workers: number, shards: number): TrackingMemory {
   return {
-    tables: Array.from({ length: shards }, () => sharedBytes(SLOTS * SLOT_WORDS * 4)),
+    tables: Array.from({ length: shards }, () => createGrowingMemory(tableCapacity(TABLE_BYTES, shards))),
     counts: new SharedArrayBuffer(shards * LINE_WORDS * 4),
     clients: new SharedArrayBuffer(workers * WORKER_WORDS * 4),
   };
@@ -45,16 +45,16 @@ export function createTrackingTable(workers: number, shards: number): TrackingMe
 
 /** One thread's view of the tables. They do not grow: ask `isFull`, and `evict`, before `register`. */
 export class TrackingTable {
-  private readonly tables: readonly Int32Array[];
+  private readonly tables: readonly GrowingMemory[];
   private readonly counts: Int32Array;
   private readonly clients: Int32Array;
   private readonly slots: number;
 
   constructor(memory: TrackingMemory) {
-    this.tables = memory.tables.map((table) => wordsOf(table));
+    this.tables = memory.tables.map((table) => new GrowingMemory(table));
     this.counts = new Int32Array(memory.counts);
     this.clients = new Int32Array(memory.clients);
-    this.slots = this.tables[0].length / SLOT_WORDS;
+    this.slots = Math.floor(this.tables[0].capacityBytes / (SLOT_WORDS * 4));
   }
 
   /** Returns the number of keys in the table of a shard. Needs no latch. */
@@ -85,24 +85,26 @@ export class TrackingTable {
 
   /** Returns true if a key must be evicted before another one is registered. */
   isFull(shard: number): boolean {
-    return this.countOf(shard) >= FULL_AT;
+    return this.countOf(shard) >= this.slots / 2;
   }
 
-  /** Records that a client of this worker reads the key with this hash. */
-  register(shard: number, hash: number, worker: number): void {
-    const table = this.tables[shard];
+  /** Records that a client of this worker reads the key with this hash. Returns false if there is no memory. */
+  register(shard: number, hash: number, worker: number): boolean {
+    if (!this.tables[shard].reach(this.slots * SLOT_WORDS * 4)) return false;
+    const table = this.tables[shard].i32;
     const at = this.slotOf(table, hash);
     if ((table[at + 1] | table[at + 2]) === 0) {
       table[at] = hash;
       this.counts[shard * LINE_WORDS + COUNT]++;
     }
     table[at + 1 + (worker >>> 5)] |= 1 << (worker & 31);
+    return true;
   }
 
   /** Removes the key with this hash. Returns false if no client has read it. */
   take(shard: number, hash: number): boolean {
     if (this.countOf(shard) === 0) return false;
-    const table = this.tables[shard];
+    const table = this.tables[shard].i32;
     const at = this.slotOf(table, hash);
     if ((table[at + 1] | table[at + 2]) === 0) return false;
     this.free(shard, at / SLOT_WORDS);
@@ -112,14 +114,14 @@ export class TrackingTable {
   /** Empties a shard's table, for FLUSHALL: its invalidation names no keys. */
   clear(shard: number): void {
     if (this.countOf(shard) === 0) return;
-    this.tables[shard].fill(0);
+    this.tables[shard].i32.fill(0);
     this.counts[shard * LINE_WORDS + COUNT] = 0;
   }
 
   /** Removes any key and returns its hash, or null if the table is empty. */
   evict(shard: number): number | null {
     if (this.countOf(shard) === 0) return null;
-    const table = this.tables[shard];
+    const table = this.tables[shard].i32;
     const hand = shard * LINE_WORDS + HAND;
     let slot = this.counts[hand];
     while ((table[slot * SLOT_WORDS + 1] | table[slot * SLOT_WORDS + 2]) === 0) slot = (slot + 1) % this.slots;
@@ -145,7 +147,7 @@ export class TrackingTable {
 
   /** Frees a slot and moves back the keys that probing would no longer find. */
   private free(shard: number, freed: number): void {
-    const table = this.tables[shard];
+    const table = this.tables[shard].i32;
     this.counts[shard * LINE_WORDS + COUNT]--;
     let hole = freed;
     for (let slot = (hole + 1) % this.slots; ; slot = (slot + 1) % this.slots) {

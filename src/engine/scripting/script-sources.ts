@@ -10,7 +10,8 @@
  * Invariant 1: all changes, and all reads of sources, happen under the lock. `touch` and the statistics need none.
  * Invariant 2: the serial of a slot changes when its script is removed, so a handle never finds another script.
  */
-import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 
 const MAX_EVAL_SCRIPTS = 500;
@@ -62,9 +63,19 @@ export interface AddedScript {
   readonly evicted: number;
 }
 
-/** Allocates the shared memory. `capacity` is the number of bytes for sources, a multiple of 512. */
-export function createScriptSources(capacity: number): SharedArrayBuffer {
-  return sparseBytes((WORDS + (capacity / BYTES_PER_SLOT + 1) * SLOT_WORDS) * 4 + capacity);
+export interface ScriptSourcesMemory {
+  words: SharedArrayBuffer;
+  slots: SharedArrayBuffer;
+  sources: SharedArrayBuffer;
+}
+
+/** Reserves the shared memory. `capacity` is the number of bytes for sources, a multiple of 512. */
+export function createScriptSources(capacity: number): ScriptSourcesMemory {
+  return {
+    words: sparseBytes(WORDS * 4),
+    slots: createGrowingMemory((capacity / BYTES_PER_SLOT + 1) * SLOT_WORDS * 4),
+    sources: createGrowingMemory(capacity),
+  };
 }
 
 function recordBytes(length: number): number {
@@ -80,15 +91,21 @@ function wordsOfSha(sha: string): number[] | null {
 /** One thread's view of the store. Its methods take the lock themselves, and need no latch. */
 export class ScriptSources {
   private readonly words: Int32Array;
-  private readonly slots: Int32Array;
-  private readonly sources: Buffer;
-  private readonly maxSlot: number;
+  private readonly slotMemory: GrowingMemory;
+  private readonly sourceMemory: GrowingMemory;
 
-  constructor(memory: SharedArrayBuffer) {
-    this.maxSlot = Math.floor((memory.byteLength - (WORDS + SLOT_WORDS) * 4) / (BYTES_PER_SLOT + SLOT_WORDS * 4));
-    this.words = new Int32Array(memory, 0, WORDS);
-    this.slots = new Int32Array(memory, WORDS * 4, (this.maxSlot + 1) * SLOT_WORDS);
-    this.sources = bufferOf(memory, WORDS * 4 + this.slots.byteLength);
+  constructor(memory: ScriptSourcesMemory) {
+    this.words = wordsOf(memory.words);
+    this.slotMemory = new GrowingMemory(memory.slots);
+    this.sourceMemory = new GrowingMemory(memory.sources);
+  }
+
+  private get slots(): Int32Array {
+    return this.slotMemory.i32;
+  }
+
+  private get sources(): Buffer {
+    return this.sourceMemory.bytes;
   }
 
   get count(): number {
@@ -179,15 +196,21 @@ export class ScriptSources {
     return slot;
   }
 
+  /** Makes room for another script, at least if the sources are moved together. Returns false if there is none. */
   private fits(bytes: number): boolean {
-    return this.words[COUNT] < this.maxSlot && this.words[LIVE_BYTES] + bytes <= this.sources.length;
+    const { words } = this;
+    return (
+      this.slotMemory.reach((words[COUNT] + 2) * SLOT_WORDS * 4) && this.sourceMemory.reach(words[LIVE_BYTES] + bytes)
+    );
   }
 
   private insert(key: readonly number[], source: Buffer, isLoaded: boolean): number {
-    const { words, slots, sources } = this;
+    const { words } = this;
     const bytes = recordBytes(source.length);
     const deadBytes = words[END] - words[LIVE_BYTES];
-    if (words[END] + bytes > sources.length || deadBytes > Math.max(words[LIVE_BYTES], MIN_DEAD_BYTES)) this.compact();
+    const isSparse = deadBytes > Math.max(words[LIVE_BYTES], MIN_DEAD_BYTES);
+    if (isSparse || !this.sourceMemory.reach(words[END] + bytes)) this.compact();
+    const { slots, sources } = this;
     const slot = words[FREE_SLOT] === 0 ? ++words[LAST_SLOT] : words[FREE_SLOT];
     const at = slot * SLOT_WORDS;
     if (slot === words[FREE_SLOT]) words[FREE_SLOT] = slots[at + NEXT];

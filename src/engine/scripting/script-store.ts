@@ -15,15 +15,16 @@
  *              they report that a function does not exist.
  */
 
+import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { beginChange, endChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import { type Definition, definitionOf, definitionText } from '../../storage/keyspace/definitions.ts';
-import { createScriptSources, ScriptSources } from './script-sources.ts';
+import { createScriptSources, ScriptSources, type ScriptSourcesMemory } from './script-sources.ts';
 
 /** The default capacity for libraries, and for the sources of scripts. */
-export const SCRIPT_LOG_BYTES = 1 << 29;
+const SCRIPT_LOG_BYTES = 1 << 29;
 const MAX_THREADS = 64;
 /** 1 if scripts may run all commands (DEBUG SET-DISABLE-DENY-SCRIPTS). */
 const FREE = 3;
@@ -63,7 +64,7 @@ export const RUNS = { nothing: 0, script: 1, function: 2 } as const;
 
 export interface ScriptStoreMemory {
   control: SharedArrayBuffer;
-  sources: SharedArrayBuffer;
+  sources: ScriptSourcesMemory;
   log: SharedArrayBuffer;
 }
 
@@ -75,7 +76,7 @@ export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptSt
   return {
     control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
     sources: createScriptSources(logBytes),
-    log: sparseBytes(logBytes),
+    log: createGrowingMemory(logBytes),
   };
 }
 
@@ -115,14 +116,12 @@ export class ScriptStore {
   private readonly doubles: Float64Array;
   private readonly texts: Buffer;
   private readonly log: SharedRecordLog;
-  private readonly logCapacity: number;
 
   constructor(memory: ScriptStoreMemory) {
     this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.doubles = new Float64Array(memory.control, 0, CONTROL_WORDS / 2);
     this.texts = bufferOf(memory.control, TEXTS);
     this.scripts = new ScriptSources(memory.sources);
-    this.logCapacity = memory.log.byteLength;
     this.log = new SharedRecordLog(this.words, memory.log, {
       apply: (kind, name, body) => this.apply(kind, name, body),
       clear: () => this.clear(),
@@ -172,14 +171,21 @@ export class ScriptStore {
       const before = words[LIBRARY_BYTES];
       const others = kind === RECORD.noLibraries ? 0 : before - bytesOfLibrary(name, this.libraries.get(name));
       const added = bytesOfLibrary(name, body ?? undefined);
-      // The log holds the old code and the new one for a moment.
-      fits = body === null || (others + added <= Math.max(maxBytes, before) && before + added <= this.logCapacity);
+      fits = body === null || (others + added <= Math.max(maxBytes, before) && this.hasRoomFor(added));
       if (fits) words[LIBRARY_BYTES] = others + added;
       if (fits && body !== null) words[IS_LOG_USED] = 1;
       return fits ? [record] : [];
     });
     this.compactIfSparse();
     return fits;
+  }
+
+  /**
+   * Makes room for `bytes` beside all that is stored: the log holds the old record and the new one for a moment. As
+   * each entry also counts the record that deletes it, a deletion needs no more memory.
+   */
+  private hasRoomFor(bytes: number): boolean {
+    return this.log.memory.reach(this.libraryBytes + this.definitionBytes + bytes);
   }
 
   private compactIfSparse(): void {
@@ -224,6 +230,7 @@ export class ScriptStore {
     this.sync();
     const old = this.definitions.get(name) ?? null;
     const body = definition === null ? null : bodyOf(definition);
+    if (body !== null && !this.hasRoomFor(bytesOfLibrary(name, body))) return false;
     if (!this.log.change(() => [{ kind: body === null ? RECORD.noDefinition : RECORD.definition, name, body }]))
       return false;
     const oldBytes = old === null ? 0 : bytesOfLibrary(name, bodyOf(old));

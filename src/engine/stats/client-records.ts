@@ -29,8 +29,7 @@
  * Invariant 5: a record never uses a ticket twice, not even for different connections.
  * Invariant 6: the other numbers are single stores and may be from different moments.
  */
-
-import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { beginChange, endChange, fenceAfterWrite, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
@@ -140,7 +139,6 @@ export interface ClientRecordsMemory {
   head: SharedArrayBuffer;
   records: SharedArrayBuffer;
   workers: number;
-  capacity: number;
 }
 
 /** Returns the kill word for a client id. It is never 0, which means "no request". */
@@ -148,13 +146,12 @@ function killWord(id: number): number {
   return ((id % 0xffffffff) + 1) | 0;
 }
 
-/** Allocates records for `capacity` connections. The system commits the memory as records are used. */
+/** Reserves records for `capacity` connections. */
 export function createClientRecords(workers: number, capacity: number): ClientRecordsMemory {
   return {
     head: new SharedArrayBuffer((workers * HEAD_WORDS_PER_WORKER + POOL_WORDS) * 4),
-    records: sparseBytes(capacity * RECORD_BYTES),
+    records: createGrowingMemory(capacity * RECORD_BYTES),
     workers,
-    capacity,
   };
 }
 
@@ -168,11 +165,8 @@ export class ClientRecords {
    */
   private readonly totals: Float64Array;
   private readonly newestId: BigInt64Array;
-  private readonly i32: Int32Array;
-  private readonly f64: Float64Array;
-  private readonly bytes: Buffer;
+  private readonly records: GrowingMemory;
   private readonly workers: number;
-  private readonly capacity: number;
   private readonly worker: number;
 
   /** `worker` is this thread's worker number, or -1 if it only reads. */
@@ -181,12 +175,17 @@ export class ClientRecords {
     this.totals = new Float64Array(memory.head);
     this.pool = this.head.subarray(memory.workers * HEAD_WORDS_PER_WORKER);
     this.newestId = new BigInt64Array(memory.head, this.pool.byteOffset, 1);
-    this.i32 = wordsOf(memory.records);
-    this.f64 = doublesOf(memory.records);
-    this.bytes = bufferOf(memory.records);
+    this.records = new GrowingMemory(memory.records);
     this.workers = memory.workers;
-    this.capacity = memory.capacity;
     this.worker = worker;
+  }
+
+  private get i32(): Int32Array {
+    return this.records.i32;
+  }
+
+  private get f64(): Float64Array {
+    return this.records.f64;
   }
 
   /** Returns a new client id, greater than all others of the process. */
@@ -194,7 +193,7 @@ export class ClientRecords {
     return Number(Atomics.add(this.newestId, 0, 1n)) + 1;
   }
 
-  /** Returns a record for a new connection, or -1 if all are in use. */
+  /** Returns a record for a new connection, or -1 if all are in use and there is no memory for more. */
   open(opening: ClientOpening): number {
     const record = underWordLock(this.pool, POOL.lock, () => this.takeFromPool());
     if (record < 0) return -1;
@@ -238,7 +237,7 @@ export class ClientRecords {
   private takeFromPool(): number {
     const { pool } = this;
     const freed = pool[POOL.firstFree] - 1;
-    if (freed < 0 && pool[POOL.used] === this.capacity) return -1;
+    if (freed < 0 && !this.records.reach((pool[POOL.used] + 1) * RECORD_BYTES)) return -1;
     pool[POOL.open]++;
     if (freed < 0) return pool[POOL.used]++;
     pool[POOL.firstFree] = this.i32[freed * RECORD_WORDS + NEXT_FREE];
@@ -374,8 +373,8 @@ export class ClientRecords {
    */
   evictLargest(maxBytes: number): { record: number; id: number }[] {
     return underWordLock(this.pool, POOL.evictionLock, () => {
-      const { i32, f64 } = this;
       const open = this.openRecords().filter((record) => !this.killWanted(record));
+      const { i32, f64 } = this;
       const bytesOf = (record: number): number => f64[record * RECORD_DOUBLES + D_TOTAL];
       let excess = open.reduce((sum, record) => sum + bytesOf(record), 0) - maxBytes;
       const victims = [];
@@ -445,9 +444,9 @@ export class ClientRecords {
 
   // ---- transactions
 
-  /** The memory that watchIndex() and claimIndex() refer to. */
-  get watchWords(): Int32Array {
-    return this.i32;
+  /** The memory whose Int32 words watchIndex() and claimIndex() refer to. */
+  get watchWords(): GrowingMemory {
+    return this.records;
   }
 
   watchIndex(record: number): number {
@@ -632,7 +631,7 @@ export class ClientRecords {
 
   private writeText(record: number, name: TextName, text: string): void {
     const field = TEXTS[name];
-    const written = this.bytes.write(text, record * RECORD_BYTES + field.at, field.maxBytes, 'latin1');
+    const written = this.records.bytes.write(text, record * RECORD_BYTES + field.at, field.maxBytes, 'latin1');
     this.i32[record * RECORD_WORDS + LENGTHS + field.index] = written;
   }
 
@@ -642,6 +641,6 @@ export class ClientRecords {
     // A half-written length is harmless, because the caller then reads again. But it must not cause a read outside the
     // field.
     const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.maxBytes);
-    return this.bytes.toString('latin1', at, at + length);
+    return this.records.bytes.toString('latin1', at, at + length);
   }
 }

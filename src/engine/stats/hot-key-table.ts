@@ -11,7 +11,8 @@
  * been costly all the time.
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
-import { bufferOf, sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 export const HOT_KEY_ENTRIES = 4096;
@@ -42,9 +43,9 @@ export interface HotKey {
 /** Returns the memory of an empty table for HOT_KEY_ENTRIES keys. */
 export function createHotKeyTable(): HotKeyTableMemory {
   return {
-    head: sharedBytes((INDEX + SLOTS) * 4),
+    head: sparseBytes((INDEX + SLOTS) * 4),
     sums: new SharedArrayBuffer(HOT_KEY_ENTRIES * 2 * 8),
-    names: sharedBytes(HOT_KEY_ENTRIES * NAME_BYTES),
+    names: createGrowingMemory(HOT_KEY_ENTRIES * NAME_BYTES),
   };
 }
 
@@ -52,21 +53,23 @@ export function createHotKeyTable(): HotKeyTableMemory {
 export class HotKeyTable {
   private readonly words: Int32Array;
   private readonly sums: Float64Array;
-  private readonly names: Buffer;
+  private readonly names: GrowingMemory;
 
   constructor(memory: HotKeyTableMemory) {
     this.words = wordsOf(memory.head);
     this.sums = new Float64Array(memory.sums);
-    this.names = bufferOf(memory.names);
+    this.names = new GrowingMemory(memory.names);
   }
 
-  /** Adds to the sums of the key bytes[start, end). */
+  /** Adds to the sums of the key bytes[start, end). A key for whose name there is no memory is left out. */
   add(hash: number, bytes: Buffer, start: number, end: number, micros: number, netBytes: number): void {
     if (end - start > NAME_BYTES) return;
     lockWord(this.words, LOCK);
     const entry = this.find(hash, bytes, start, end) ?? this.create(hash, bytes, start, end);
-    this.sums[entry * 2 + METRIC.micros] += micros;
-    this.sums[entry * 2 + METRIC.netBytes] += netBytes;
+    if (entry !== null) {
+      this.sums[entry * 2 + METRIC.micros] += micros;
+      this.sums[entry * 2 + METRIC.netBytes] += netBytes;
+    }
     unlockWord(this.words, LOCK);
   }
 
@@ -88,7 +91,7 @@ export class HotKeyTable {
 
   private nameOf(entry: number): string {
     const at = entry * NAME_BYTES;
-    return this.names.toString('latin1', at, at + this.words[LENGTHS + entry]);
+    return this.names.bytes.toString('latin1', at, at + this.words[LENGTHS + entry]);
   }
 
   private ranked(metric: number): number[] {
@@ -102,16 +105,17 @@ export class HotKeyTable {
       const entry = words[INDEX + slot] - 1;
       if (words[HASHES + entry] !== hash || words[LENGTHS + entry] !== end - start) continue;
       const at = entry * NAME_BYTES;
-      if (names.compare(bytes, start, end, at, at + end - start) === 0) return entry;
+      if (names.bytes.compare(bytes, start, end, at, at + end - start) === 0) return entry;
     }
     return null;
   }
 
-  private create(hash: number, bytes: Buffer, start: number, end: number): number {
+  private create(hash: number, bytes: Buffer, start: number, end: number): number | null {
     const { words, sums } = this;
     if (words[ENTRIES] === HOT_KEY_ENTRIES) this.dropCheapest();
+    if (!this.names.reach((words[ENTRIES] + 1) * NAME_BYTES)) return null;
     const entry = words[ENTRIES]++;
-    copyInto(this.names, entry * NAME_BYTES, bytes, start, end - start);
+    copyInto(this.names.bytes, entry * NAME_BYTES, bytes, start, end - start);
     words[HASHES + entry] = hash;
     words[LENGTHS + entry] = end - start;
     sums[entry * 2] = sums[entry * 2 + 1] = 0;
@@ -137,7 +141,7 @@ export class HotKeyTable {
       words[HASHES + to] = words[HASHES + from];
       words[LENGTHS + to] = words[LENGTHS + from];
       sums.copyWithin(to * 2, from * 2, from * 2 + 2);
-      names.copyWithin(to * NAME_BYTES, from * NAME_BYTES, from * NAME_BYTES + words[LENGTHS + from]);
+      names.bytes.copyWithin(to * NAME_BYTES, from * NAME_BYTES, from * NAME_BYTES + words[LENGTHS + from]);
       this.index(to);
     });
     words[ENTRIES] = order.length;

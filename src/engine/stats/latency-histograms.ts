@@ -1,35 +1,38 @@
 /**
  * A latency histogram for each command, in shared memory: INFO latencystats and LATENCY HISTOGRAM.
  *
- *   Float64:  [ thread 0: command 0: calls in bucket 0, 1, … | command 1 … ] [ thread 1 … ] … [ baseline of all
- *             commands ]
+ *   places       Int32: [ thread 0: command 0, 1 … ] [ thread 1 … ] … [ the number of histograms ]
+ *                each is the index of a histogram + 1, or 0 before the first timed call
+ *   histograms   Float64: [ calls in bucket 0, 1, … | their baselines ] …
  *
  * Buckets are logarithmic: 16 for each power of two nanoseconds, so the error is at most 1/16. The last one ends at
  * 2^36 ns (a minute) and also counts all longer calls. A sampled call counts as often as the number of calls that it
  * represents.
  *
- * Invariant 1: each thread writes its own part only. A reset stores a baseline, which readers subtract.
+ * Invariant 1: each thread writes its own histograms only. A reset stores a baseline, which readers subtract.
  */
-import { doublesOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 
 const STEP_BITS = 4;
 const STEPS = 1 << STEP_BITS;
 const MAX_EXPONENT = 36;
 export const BUCKETS = (MAX_EXPONENT - STEP_BITS + 1) * STEPS;
+const HISTOGRAM_DOUBLES = 2 * BUCKETS;
 const MAX_NANOS = 2 ** MAX_EXPONENT - 1;
 
 export interface LatencyHistogramsMemory {
-  words: SharedArrayBuffer;
+  places: SharedArrayBuffer;
+  histograms: SharedArrayBuffer;
   commands: number;
   threads: number;
 }
 
-/**
- * Allocates the histograms. Commands that are never called use no memory, because the system commits pages when they
- * are written.
- */
+/** Reserves the histograms. Commands that a thread never calls use no memory. */
 export function createLatencyHistograms(commands: number, threads: number): LatencyHistogramsMemory {
-  return { words: sparseBytes((threads + 1) * commands * BUCKETS * 8), commands, threads };
+  const count = threads * commands;
+  const histograms = createGrowingMemory(count * HISTOGRAM_DOUBLES * 8);
+  return { places: sparseBytes((count + 1) * 4), histograms, commands, threads };
 }
 
 function bucketOf(nanos: number): number {
@@ -48,44 +51,65 @@ function longestOf(bucket: number): number {
 
 /** Records the latencies of one thread by command id, and reads the histograms of all threads together. */
 export class LatencyHistograms {
-  private readonly all: Float64Array;
-  private readonly own: Float64Array;
+  private readonly places: Int32Array;
+  private readonly histograms: GrowingMemory;
   private readonly commands: number;
   private readonly threads: number;
+  private readonly thread: number;
 
-  /** `thread` selects the part that this object writes to. */
+  /** `thread` selects the histograms that this object writes to. */
   constructor(memory: LatencyHistogramsMemory, thread: number) {
     if (!(thread >= 0 && thread < memory.threads)) throw new Error(`thread ${thread} has no latency histograms`);
-    const part = memory.commands * BUCKETS;
-    this.all = doublesOf(memory.words);
-    this.own = new Float64Array(memory.words, thread * part * 8, part);
+    this.places = wordsOf(memory.places);
+    this.histograms = new GrowingMemory(memory.histograms);
     this.commands = memory.commands;
     this.threads = memory.threads;
+    this.thread = thread;
   }
 
-  /** Records a call that took `micros` and represents `calls` calls. */
+  /** Records a call that took `micros` and represents `calls` calls. Without memory it is left out. */
   add(command: number, micros: number, calls: number): void {
+    const place = this.places[this.thread * this.commands + command] || this.open(command);
+    if (place === 0) return;
     const nanos = Math.min(Math.max(0, Math.floor(micros * 1000)), MAX_NANOS);
-    this.own[command * BUCKETS + bucketOf(nanos)] += calls;
+    this.histograms.f64[(place - 1) * HISTOGRAM_DOUBLES + bucketOf(nanos)] += calls;
   }
 
-  /** Returns a view of this thread's BUCKETS counts of a command. A reset does not change them. */
+  private open(command: number): number {
+    const { places } = this;
+    const countAt = this.threads * this.commands;
+    for (;;) {
+      const count = Atomics.load(places, countAt);
+      if (!this.histograms.reach((count + 1) * HISTOGRAM_DOUBLES * 8)) return 0;
+      if (Atomics.compareExchange(places, countAt, count, count + 1) === count)
+        return Atomics.store(places, this.thread * this.commands + command, count + 1);
+    }
+  }
+
+  /** Returns a view of a histogram and its baselines, or null if the thread has timed no call of the command. */
+  private histogramOf(thread: number, command: number): Float64Array | null {
+    const place = Atomics.load(this.places, thread * this.commands + command);
+    if (place === 0) return null;
+    return this.histograms.f64.subarray((place - 1) * HISTOGRAM_DOUBLES, place * HISTOGRAM_DOUBLES);
+  }
+
+  /** Returns this thread's BUCKETS counts of a command. A reset does not change them. */
   ownBuckets(command: number): Float64Array {
-    return this.own.subarray(command * BUCKETS, (command + 1) * BUCKETS);
+    return this.histogramOf(this.thread, command)?.subarray(0, BUCKETS) ?? new Float64Array(BUCKETS);
   }
 
   /** Returns the histogram of these commands together, and the sum of its buckets. */
   private counts(commands: readonly number[]): { counts: Float64Array; total: number } {
-    const stride = this.commands * BUCKETS;
     const counts = new Float64Array(BUCKETS);
     let total = 0;
     for (const command of commands) {
-      for (let bucket = 0; bucket < BUCKETS; bucket++) {
-        const word = command * BUCKETS + bucket;
-        let sum = -this.all[this.threads * stride + word];
-        for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * stride + word];
-        counts[bucket] += sum;
-        total += sum;
+      for (let thread = 0; thread < this.threads; thread++) {
+        const histogram = this.histogramOf(thread, command);
+        for (let bucket = 0; histogram !== null && bucket < BUCKETS; bucket++) {
+          const calls = histogram[bucket] - histogram[BUCKETS + bucket];
+          counts[bucket] += calls;
+          total += calls;
+        }
       }
     }
     return { counts, total };
@@ -143,12 +167,8 @@ export class LatencyHistograms {
   }
 
   reset(): void {
-    const stride = this.commands * BUCKETS;
-    for (let word = 0; word < stride; word++) {
-      let sum = 0;
-      for (let thread = 0; thread < this.threads; thread++) sum += this.all[thread * stride + word];
-      // Without a change there is no write, and the page stays uncommitted.
-      if (sum !== this.all[this.threads * stride + word]) this.all[this.threads * stride + word] = sum;
-    }
+    for (let thread = 0; thread < this.threads; thread++)
+      for (let command = 0; command < this.commands; command++)
+        this.histogramOf(thread, command)?.copyWithin(BUCKETS, 0, BUCKETS);
   }
 }

@@ -9,7 +9,7 @@ import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sy
 
 export const SLOT_METRICS: readonly string[] = ['cpu-usec', 'network-bytes-in', 'network-bytes-out'];
 
-/** Allocates the shared table. The system commits its pages when samples come. */
+/** Allocates the shared table. Its pages become resident when samples come. */
 export function createSlotLoads(slots: number): SharedArrayBuffer {
   return sparseBytes((1 + slots * SLOT_METRICS.length) * 8);
 }

@@ -10,7 +10,8 @@
  * Invariant 1: each slot is either in the ring or on the stack.
  * Invariant 2: ids ascend in the ring, because entries get them under the lock.
  */
-import { bufferOf, doublesOf, sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
@@ -76,23 +77,19 @@ export function slowLogLimits(settings: SettingsStore, length: SettingName): Slo
 /** Allocates the shared memory of an empty slow log. */
 export function createSlowLog(): SlowLogMemory {
   const control = sparseBytes(CONTROL_WORDS * 4 + 8);
-  return { control, slots: sparseBytes(SLOWLOG_SLOTS * SLOT_BYTES) };
+  return { control, slots: createGrowingMemory(SLOWLOG_SLOTS * SLOT_BYTES) };
 }
 
 /** A thread's view of the shared slow log. The caller decides which commands are slow. */
 export class SlowLog {
   private readonly words: Int32Array;
   private readonly nextId: Float64Array;
-  private readonly f64: Float64Array;
-  private readonly i32: Int32Array;
-  private readonly bytes: Buffer;
+  private readonly slots: GrowingMemory;
 
   constructor(memory: SlowLogMemory) {
     this.words = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.nextId = new Float64Array(memory.control, CONTROL_WORDS * 4, 1);
-    this.f64 = doublesOf(memory.slots);
-    this.i32 = wordsOf(memory.slots);
-    this.bytes = bufferOf(memory.slots);
+    this.slots = new GrowingMemory(memory.slots);
   }
 
   /** Adds a command, shortened as the limits say, and without its secret arguments. */
@@ -108,11 +105,14 @@ export class SlowLog {
     underWordLock(this.words, LOCK, () => {
       this.trim(Math.min(Math.max(maxEntries, 1), SLOWLOG_SLOTS) - 1);
       const { words } = this;
+      // Without memory for another slot the oldest entry makes room.
+      if (!this.slots.reach((words[ENTRIES] + 1) * SLOT_BYTES)) this.trim(words[ENTRIES] - 1);
+      const { f64 } = this.slots;
       // If no slot has been given back, the entries fill the first slots.
       const slot = words[FREE] === 0 ? words[ENTRIES] : words[FREE_SLOTS + --words[FREE]];
-      this.f64[slot * SLOT_DOUBLES] = this.nextId[0]++;
-      this.f64[slot * SLOT_DOUBLES + 1] = Math.floor(unixMs / 1000);
-      this.f64[slot * SLOT_DOUBLES + 2] = Math.floor(micros);
+      f64[slot * SLOT_DOUBLES] = this.nextId[0]++;
+      f64[slot * SLOT_DOUBLES + 1] = Math.floor(unixMs / 1000);
+      f64[slot * SLOT_DOUBLES + 2] = Math.floor(micros);
       this.write(slot, args, isSecret, client, limits);
       words[ORDER + ((words[OLDEST] + words[ENTRIES]) % SLOWLOG_SLOTS)] = slot;
       words[ENTRIES]++;
@@ -127,7 +127,7 @@ export class SlowLog {
     client: SlowLogClient,
     { maxArguments, maxBytes }: SlowLogLimits,
   ): void {
-    const { bytes } = this;
+    const { bytes, i32 } = this.slots;
     const end = (slot + 1) * SLOT_BYTES;
     let at = slot * SLOT_BYTES + HEAD_BYTES;
     let texts = 0;
@@ -149,7 +149,7 @@ export class SlowLog {
       const hidden = args.length(i) - shown.length;
       text(isSecret(i) ? REDACTED : hidden > 0 ? `${shown}... (${hidden} more bytes)` : shown);
     }
-    this.i32[slot * SLOT_WORDS + W_TEXTS] = texts;
+    i32[slot * SLOT_WORDS + W_TEXTS] = texts;
   }
 
   /** Drops the oldest entries until `max` are left. The caller holds the lock. */
@@ -180,14 +180,15 @@ export class SlowLog {
   }
 
   private read(slot: number): SlowLogEntry {
+    const { bytes, i32, f64 } = this.slots;
     const d = slot * SLOT_DOUBLES;
     let at = slot * SLOT_BYTES + HEAD_BYTES;
-    const [addr, name, ...args] = Array.from({ length: this.i32[slot * SLOT_WORDS + W_TEXTS] }, () => {
+    const [addr, name, ...args] = Array.from({ length: i32[slot * SLOT_WORDS + W_TEXTS] }, () => {
       const start = at + 2;
-      at = start + this.bytes.readUInt16LE(at);
-      return this.bytes.toString('latin1', start, at);
+      at = start + bytes.readUInt16LE(at);
+      return bytes.toString('latin1', start, at);
     });
-    return { id: this.f64[d], unixSeconds: this.f64[d + 1], micros: this.f64[d + 2], args, addr, name };
+    return { id: f64[d], unixSeconds: f64[d + 1], micros: f64[d + 2], args, addr, name };
   }
 
   /** Drops all entries. The ids do not start again. */

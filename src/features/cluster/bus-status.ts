@@ -2,7 +2,7 @@
  * Statistics of the cluster bus that change with each packet. The cluster thread replaces them ten times a second; the
  * topology table has the rest.
  */
-import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import type { NodeRecord } from './bus/bus-types.ts';
 
@@ -40,7 +40,7 @@ const STATS_BYTES = 1 << 24;
 
 /** Creates the shared memory behind a `BusStatus`. */
 export function createBusStatus(): BusStatusMemory {
-  return { stats: sparseBytes(STATS_BYTES), linkKills: new SharedArrayBuffer(4) };
+  return { stats: createGrowingMemory(STATS_BYTES), linkKills: new SharedArrayBuffer(4) };
 }
 
 /**

@@ -11,7 +11,7 @@
  *              latches, namely those of the shards that it has changed.
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it moves a durable position.
  */
-import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { PROCESS, type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';
@@ -109,8 +109,8 @@ export interface RaftMemory {
 export function createRaftMemory(shards: number): RaftMemory {
   const layout = new SharedArrayBuffer((1 + shards) * 4);
   new Int32Array(layout)[0] = 1;
-  const descriptions = Array.from({ length: shards }, () => sparseBytes(DESCRIPTION_BYTES));
-  const node = sparseBytes(DESCRIPTION_BYTES);
+  const descriptions = Array.from({ length: shards }, () => createGrowingMemory(DESCRIPTION_BYTES));
+  const node = createGrowingMemory(DESCRIPTION_BYTES);
   const memory = { node, layout, words: new SharedArrayBuffer(shards * REGION_BYTES), descriptions };
   for (const region of new RaftWords(memory).regions) region.forgetData();
   return memory;

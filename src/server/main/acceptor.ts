@@ -150,7 +150,6 @@ export class Acceptor {
         workerLinks.length,
         { ...dataMode, shards, isStriped: dataDirectory.isStriped },
         host.clock.wallMs(),
-        host.maxDataBytes,
         starts,
       ),
     ));

@@ -7,6 +7,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { errnoText, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { newThread } from '../../env/new-thread.ts';
+import { hasMemoryForThreads } from '../../env/thread-memory.ts';
 import type { JournalReport } from '../../storage/journal/committer.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -76,7 +77,8 @@ export class JournalThreads {
   tick(): void {
     const { journal } = this.deps.memory;
     this.startIfNeeded();
-    if (!takeLaneRequest(journal)) return;
+    // Lanes only save time, so they leave memory for the thread that writes snapshots.
+    if (!takeLaneRequest(journal, () => hasMemoryForThreads(journal.lanes + 1, resourceLimits))) return;
     for (let lane = 0; lane < journal.lanes; lane++)
       this.startThread('sync-lane', { journal, lane }, `skein-sync-${lane}`, `sync lane ${lane}`);
   }

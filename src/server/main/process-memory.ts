@@ -4,9 +4,8 @@ import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import type { SettingsMemory, SettingsStore } from '../../config/settings-store.ts';
 import { createAclLog } from '../../engine/acl/acl-log.ts';
 import { createUsers } from '../../engine/acl/users.ts';
-import { createPubsubMemory, EVENT_LOG_BYTES } from '../../engine/pubsub/pubsub-memory.ts';
-import { REGISTRY_BYTES } from '../../engine/pubsub/subscription-registry.ts';
-import { createScriptStore, SCRIPT_LOG_BYTES } from '../../engine/scripting/script-store.ts';
+import { createPubsubMemory } from '../../engine/pubsub/pubsub-memory.ts';
+import { createScriptStore } from '../../engine/scripting/script-store.ts';
 import { createClientRecords } from '../../engine/stats/client-records.ts';
 import { COMMAND_CAPACITY, createCommandStats } from '../../engine/stats/command-stats.ts';
 import { createErrorStats } from '../../engine/stats/error-stats.ts';
@@ -19,14 +18,14 @@ import { createServerSamples } from '../../engine/stats/server-samples.ts';
 import { createShardLoads } from '../../engine/stats/shard-loads.ts';
 import { createSlotLoads } from '../../engine/stats/slot-loads.ts';
 import { createSlowLog } from '../../engine/stats/slow-log.ts';
-import { addressLimits, tableCapacity } from '../../env/address-space.ts';
+import { addressLimits } from '../../env/address-space.ts';
 import { random32 } from '../../env/random.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
 import { createReplicationMemory } from '../../storage/backlog/replication-memory.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
 import { createJournalMemory } from '../../storage/journal/journal-memory.ts';
 import { SLOTS } from '../../storage/keyspace/slot.ts';
-import { logCapacity, poolCapacity } from '../../storage/shard/pool-capacity.ts';
+import { poolCapacity } from '../../storage/shard/pool-capacity.ts';
 import { createSharedMemory } from '../../storage/shard/shared-memory.ts';
 import { createTopologyMemory } from '../../storage/shard/topology.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
@@ -55,12 +54,10 @@ export function createProcessMemory(
   firstWorkers: number,
   { shards, isStriped = false, feedsKeeper = false, splitsBySlot = false }: Sharding & DataMode,
   startedMs: number,
-  maxDataBytes: number,
   starts: readonly MainStart[],
 ): ProcessMemory {
   const workers = maxWorkers(settings.number('max-workers'), settings.number('workers'));
-  const limits = addressLimits();
-  const capacity = poolCapacity(limits, shards, maxDataBytes);
+  const capacity = poolCapacity(addressLimits(), shards);
   const databases = settings.number('databases');
   const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
   const shared = createSharedMemory({
@@ -75,19 +72,17 @@ export function createProcessMemory(
     hasSlotIndex: splitsBySlot,
     isStriped,
   });
-  const { backlogBytes, streamBytes } = logCapacity(capacity, shards);
   const pools = shared.shards.map(({ arena }) => arena.pool);
   return {
     shared,
     settings: settingsMemory,
     journal: createJournalMemory(shards, {
       pools,
-      backlogBytes,
       lanes: Math.min(shards - 1, MAX_SYNC_LANES),
       isStriped,
       feedsKeeper,
     }),
-    // There is a record for every value that CONFIG SET maxclients can accept.
+    // There is a record for every value that CONFIG SET maxclients can accept, except under a low `ulimit -v`.
     clients: createClientRecords(workers, clientCapacity()),
     counters: Counters.createMemory(COUNTER_NAMES, workers + 1),
     commandStats: createCommandStats(COMMAND_CAPACITY, workers),
@@ -103,12 +98,12 @@ export function createProcessMemory(
     largeRequests: createSlowLog(),
     largeReplies: createSlowLog(),
     hotKeys: createHotKeys(workers),
-    pubsub: createPubsubMemory(workers, shards, EVENT_LOG_BYTES, tableCapacity(limits, REGISTRY_BYTES)),
-    scripts: createScriptStore(tableCapacity(limits, SCRIPT_LOG_BYTES)),
+    pubsub: createPubsubMemory(workers, shards),
+    scripts: createScriptStore(),
     tls: TlsStore.create(),
     topology: createTopologyMemory(splitsBySlot),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
-    replication: createReplicationMemory(workers, newHistoryId(), streamBytes, pools[0]),
+    replication: createReplicationMemory(workers, newHistoryId(), capacity.arenaBytes / 4, pools[0]),
   };
 }

@@ -6,7 +6,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
-import { isRangeError, isSystemError } from '../../env/thrown.ts';
+import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';
@@ -117,7 +117,7 @@ export class Startup {
       error instanceof DataSetError ||
       error instanceof LostDurableDataError ||
       error instanceof TruncatedError ||
-      (isRangeError(error) && error.message.includes('allocation failed')) ||
+      isAllocationFailure(error) ||
       isSystemError(error);
     if (!isExpected) throw error;
     this.fatal(`${title}: ${error.message}`);

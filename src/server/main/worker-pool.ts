@@ -9,7 +9,7 @@ import { createRingMemory } from '../../../native-free-shm/sync/ring.ts';
 import { spreadShards } from '../../storage/shard/shard-owners.ts';
 import { FIRST_WORKER, LOADING_BITS } from '../../storage/shard/shared-memory.ts';
 import type { SocketPassage } from '../net/passage/socket-passage.ts';
-import { startWorkerThread, type WorkerLink } from '../threads/supervisor.ts';
+import { hasMemoryForWorkers, startWorkerThread, type WorkerLink } from '../threads/supervisor.ts';
 import type { Rings, SocketSource, ThreadStart } from '../threads/thread-messages.ts';
 import { type WorkerRange, workerRange } from '../threads/worker-count.ts';
 import type { Acceptor } from './acceptor.ts';
@@ -183,6 +183,7 @@ export class WorkerPool {
       await supervisor.nextOfAll('rings-added');
     }
     const missing = [...Array(workers).keys()].filter((worker) => !access.owners.isRunning(worker));
+    if (!hasMemoryForWorkers(missing.length)) return 'the system has no memory for another thread';
     const starts = await Promise.allSettled(
       missing.map(async (worker) => this.start(worker, this.sockets.prepare(worker), startWorkerThread(worker))),
     );

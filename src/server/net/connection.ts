@@ -24,6 +24,7 @@
  *              that leaves the outbox or the kernel's queue. With a backlog alone, `resume` is scheduled.
  */
 
+import { ERR } from '../../engine/api/errors.ts';
 import type { Peer, Session } from '../../engine/api/session/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
@@ -164,15 +165,17 @@ export class Connection implements Peer, OutputOwner {
     return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
   }
 
-  /** Keeps the rest of a batch. */
-  private keep(buf: Buffer, start: number, end: number): void {
-    this.input.keep(buf, start, end, this.frameBytes, this.hasBacklog && !this.thread.limits.isFrugal);
-    this.checkInput(0);
+  /** Keeps the rest of a batch. If there is no memory for it, the connection ends; with `answers` after an error. */
+  private keep(buf: Buffer, start: number, end: number, answers = false): void {
+    const isBrief = this.hasBacklog && !this.thread.limits.isFrugal;
+    if (this.input.keep(buf, start, end, this.frameBytes, isBrief)) this.checkInput(0);
+    else if (answers && !this.isPaused) this.endWithError(ERR.NO_BUFFER);
+    else this.closeOverInput();
   }
 
   private append(buf: Buffer, start: number, end: number): void {
     this.checkInput(end - start);
-    if (!this.closed) this.input.append(buf, start, end, this.frameBytes);
+    if (!this.closed && !this.input.append(buf, start, end, this.frameBytes)) this.closeOverInput();
   }
 
   /** The length of the partial frame, as far as it is known and allowed. */
@@ -213,7 +216,7 @@ export class Connection implements Peer, OutputOwner {
     pipeline.release();
     thread.loadMeter.recordBatch(this, this.timer.end(next === end));
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
-    if (next < end) this.keep(buf, next, end);
+    if (next < end) this.keep(buf, next, end, true);
     else if (buf === this.input.buf) this.input.drop();
     // Commands queued by MULTI count as input.
     if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
@@ -309,7 +312,10 @@ export class Connection implements Peer, OutputOwner {
 
   private protocolError(): void {
     this.thread.counters[COUNTER.protocolErrors]++;
-    const error = `ERR ${this.reader.error}`;
+    this.endWithError(`ERR ${this.reader.error}`);
+  }
+
+  private endWithError(error: string): void {
     const { busyState } = this.session;
     if (busyState !== undefined) busyState.failLast(error);
     else this.thread.reply.error(error);

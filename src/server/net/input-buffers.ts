@@ -2,6 +2,7 @@
  * Buffers for unparsed input, which all connections of a worker reuse. A client that sends a long pipeline or long
  * values leaves something over with every read, and V8 lets 64 MB of such buffers pile up before it frees any.
  */
+import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
 
 /** The size of the short buffer, which fits the rest of a usual frame. */
@@ -44,7 +45,7 @@ export class InputBuffers {
       this.short = null;
       return short ?? Buffer.allocUnsafeSlow(SHORT_BYTES);
     }
-    if (bytes > MAX_REUSED_BYTES) return Buffer.allocUnsafeSlow(bytes);
+    if (bytes > MAX_REUSED_BYTES) return newBuffer(bytes);
     const length = isBrief && bytes >= LONG_FROM_BYTES ? Math.max(bytes, LONG_BYTES) : bytes;
     const capacity = capacityFor(length);
     const memory = this.spare.get(capacity)?.pop();

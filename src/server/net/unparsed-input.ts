@@ -6,6 +6,7 @@
  *
  * Invariant: n bytes that arrive in pieces cost O(n) copied bytes, however much of them is used in between.
  */
+import { isAllocationFailure } from '../../env/thrown.ts';
 import { isLasting } from '../../resp/lasting-buffers.ts';
 import type { InputBuffers } from './input-buffers.ts';
 
@@ -83,9 +84,25 @@ export class UnparsedInput {
 
   /**
    * Replaces the input with buf[start, end), which was parsed last. `frameBytes` is the length of the frame that it
-   * begins with, or 0 if that is unknown. `isBrief` means that it will run in a moment.
+   * begins with, or 0 if that is unknown. `isBrief` means that it will run in a moment. Returns false, and has no
+   * input left, if the system refuses the memory.
    */
-  keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
+  keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): boolean {
+    try {
+      this.replace(buf, start, end, frameBytes, isBrief);
+      return true;
+    } catch (error) {
+      return this.giveUp(error);
+    }
+  }
+
+  private giveUp(error: unknown): false {
+    if (!isAllocationFailure(error)) throw error;
+    this.drop();
+    return false;
+  }
+
+  private replace(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
     const length = end - start;
     if (buf === this.buf) {
       this.start = start;
@@ -103,12 +120,17 @@ export class UnparsedInput {
     this.end = length;
   }
 
-  /** Adds buf[start, end). See `keep` for `frameBytes`. */
-  append(buf: Buffer, start: number, end: number, frameBytes: number): void {
+  /** Adds buf[start, end). See `keep` for `frameBytes` and the result. */
+  append(buf: Buffer, start: number, end: number, frameBytes: number): boolean {
     const length = end - start;
-    if (this.buf === null || this.end + length > this.buf.length) this.ensureCapacity(length, frameBytes);
+    try {
+      if (this.buf === null || this.end + length > this.buf.length) this.ensureCapacity(length, frameBytes);
+    } catch (error) {
+      return this.giveUp(error);
+    }
     buf.copy(this.buf!, this.end, start, end);
     this.end += length;
+    return true;
   }
 
   private newBuffer(minBytes: number, frameBytes: number): Buffer {

@@ -8,6 +8,7 @@ import { RdbOutput, type RdbSink } from '../../storage/files/rdb/rdb-output.ts';
 import { EntryTooLarge, RestoreOutput } from '../../storage/files/restore-output.ts';
 import {
   releaseSnapshot,
+  SnapshotOutOfMemory,
   type SnapshotOutput,
   SnapshotStopped,
   SnapshotWriter,
@@ -86,7 +87,8 @@ class SaveRun {
     } catch (error) {
       if (error instanceof SnapshotStopped) this.result.errorText = STOPPED;
       else if (isSystemError(error)) this.result.errorText = error.message;
-      else if (error instanceof EntryTooLarge) this.result.errorText = error.message;
+      else if (error instanceof EntryTooLarge || error instanceof SnapshotOutOfMemory)
+        this.result.errorText = error.message;
       else throw error;
       this.open?.abandon();
       const { latches, snapshots } = this.access;

@@ -2,6 +2,7 @@
  * The acceptor's care for free pages: it prefaults those that growing data will need, and returns the others to the
  * system.
  */
+import { PAGE_BYTES } from '../../../native-free-shm/memory/arena-layout.ts';
 import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Host } from '../../env/host.ts';
@@ -72,7 +73,8 @@ export class FreePages {
     if (this.hasAskedForHugePages || this.access.liveBytes() < MIN_HUGE_BYTES) return;
     this.hasAskedForHugePages = true;
     if (!wantsHugePages()) return;
-    for (const { u8 } of this.access.pools) for (const segment of u8) preferHugePages(segment);
+    for (const { memory } of this.access.pools)
+      for (const [i, buffer] of memory.segments.entries()) preferHugePages(buffer, memory.segmentPages[i] * PAGE_BYTES);
   }
 
   /**

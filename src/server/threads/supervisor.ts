@@ -3,6 +3,7 @@
  */
 import type { Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
+import { hasMemoryForThreads } from '../../env/thread-memory.ts';
 import { stackOf } from '../../env/thrown.ts';
 import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
 
@@ -20,15 +21,11 @@ export interface SupervisorDeps {
 /** Scripts may nest 20,000 calls, as in Redis. Only what is used takes memory. */
 const STACK_MB = 32;
 /**
- * The address space for a thread's machine code. V8 would reserve 512 MB for each thread; until Node.js 22 it was this
- * much.
- */
-const CODE_RANGE_MB = 128;
-/**
  * V8 would let the space for young objects grow to 192 MB in each thread. Commands make few objects, and those die at
  * once.
  */
 const YOUNG_GENERATION_MB = 12;
+const WORKER_LIMITS = { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: YOUNG_GENERATION_MB };
 
 /** A worker as the acceptor sees it: a thread, or a part of the acceptor's own (src/embedded/local-worker.ts). */
 export interface WorkerLink {
@@ -59,12 +56,13 @@ export function startWorkerThread(worker: number): Worker {
   return newThread('shard', {
     name: `skein-worker-${worker}`,
     trackUnmanagedFds: false, // One thread may close a file that another opened.
-    resourceLimits: {
-      stackSizeMb: STACK_MB,
-      codeRangeSizeMb: CODE_RANGE_MB,
-      maxYoungGenerationSizeMb: YOUNG_GENERATION_MB,
-    },
+    resourceLimits: WORKER_LIMITS,
   });
+}
+
+/** Returns true if `count` more workers would leave memory for the thread that writes snapshots. */
+export function hasMemoryForWorkers(count: number): boolean {
+  return count === 0 || hasMemoryForThreads(count + 1, WORKER_LIMITS);
 }
 
 /**

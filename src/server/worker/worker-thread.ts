@@ -364,6 +364,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.executor.ctx.monotonicMs = now;
     this.access.usage.advance(now);
     this.access.heartbeats.beat(this.start.thread, now);
+    this.access.followPools();
     this.settings.refresh();
     this.server.users.sync();
     this.slowScripts.beforeBatch();

@@ -12,7 +12,7 @@
  */
 import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
-import { sharedBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { APPLY_ERROR_BYTES } from './apply-error.ts';
 import { LINK_NEWS_BYTES } from './link-news.ts';
 import { createMarksMemory } from './stream-marks.ts';
@@ -66,11 +66,11 @@ export function createReplicationMemory(
 ): ReplicationMemory {
   const blocks = Math.floor(Math.min(maxBytes, MAX_BYTES) / BLOCK_BYTES);
   const bytes = blocks * BLOCK_BYTES;
-  const control = sharedBytes(TABLE_BYTE + blocks * 4);
+  const control = sparseBytes(TABLE_BYTE + blocks * 4);
   const memory = {
     control,
-    link: sharedBytes(LINK_STATE_BYTES + LINK_NEWS_BYTES),
-    applyError: sharedBytes(APPLY_ERROR_BYTES),
+    link: sparseBytes(LINK_STATE_BYTES + LINK_NEWS_BYTES),
+    applyError: sparseBytes(APPLY_ERROR_BYTES),
     pool: pool ?? createChainPool({ blockBytes: BLOCK_BYTES, blocks }, 1),
     marks: createMarksMemory(bytes),
     blockBytes: BLOCK_BYTES,

@@ -92,7 +92,8 @@ export class StreamLog extends ChainAppender {
    * succeeds, and all replicas need a snapshot.
    */
   protected override keptFrom(): number {
-    return Math.max(this.neededFrom(), this.end() - this.memory.blocks * this.memory.blockBytes * KEPT_SHARE);
+    const maxBytes = Math.min(this.memory.blocks * this.memory.blockBytes * KEPT_SHARE, this.pool.shareBytes);
+    return Math.max(this.neededFrom(), this.end() - maxBytes);
   }
 
   // ---- appending

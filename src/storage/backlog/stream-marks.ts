@@ -7,7 +7,7 @@
  *
  * Invariant: marks are read and changed under the lock of the stream.
  */
-import { doublesOf, sharedBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { doublesOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 
 /** The min distance of two marks. */
 const SPACING_BYTES = 32 * 1024;
@@ -34,7 +34,7 @@ export interface KeptHistory {
 
 /** Returns zeroed memory for the marks of a stream that keeps up to `streamBytes`. */
 export function createMarksMemory(streamBytes: number): SharedArrayBuffer {
-  return sharedBytes((RING + 2 * (Math.ceil(streamBytes / SPACING_BYTES) + 1)) * 8);
+  return sparseBytes((RING + 2 * (Math.ceil(streamBytes / SPACING_BYTES) + 1)) * 8);
 }
 
 /** One thread's view of the marks. They are at least SPACING_BYTES apart, and new ones overwrite the oldest. */

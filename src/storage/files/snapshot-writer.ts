@@ -59,6 +59,13 @@ export interface SnapshotPace {
 /** Thrown if the snapshot was ended on request. */
 export class SnapshotStopped extends Error {}
 
+/** Thrown if the old bytes of a shard could not be kept. */
+export class SnapshotOutOfMemory extends Error {
+  constructor() {
+    super('Out of memory for the old bytes of keys that change during the snapshot');
+  }
+}
+
 /** How the usage bits of entries are saved (key-usage.ts). */
 export interface SavedUsage {
   /** True under an LFU policy: the bits have a frequency, not a time. */
@@ -121,13 +128,13 @@ export class SnapshotWriter {
   private writeDatabase(db: number): void {
     const { shard, walk, output, pace } = this;
     this.db = db;
-    take(shard.latch, pace);
+    this.enterShard();
     walk.start(shard.roots[db]);
     shard.latch.release();
     if (walk.count === 0) return;
     output.selectDb(db, walk.count, shard.expiries[db]);
     for (;;) {
-      take(shard.latch, pace);
+      this.enterShard();
       const begun = pace.uptimeMs();
       const outcome = this.slice(pace.isSlow() ? begun : begun + SLICE_MS);
       shard.latch.release();
@@ -137,6 +144,15 @@ export class SnapshotWriter {
       output.flushIfLarge();
       if (outcome === SLICE.done) return;
     }
+  }
+
+  /** Takes the latch. Throws SnapshotOutOfMemory instead if the shard no longer has the data of the snapshot. */
+  private enterShard(): void {
+    const { latch, snapshot } = this.shard;
+    take(latch, this.pace);
+    if (!snapshot.hasGivenUp) return;
+    latch.release();
+    throw new SnapshotOutOfMemory();
   }
 
   /** Writes entries until `endMs`, or until a long string has to be written without the latch. */

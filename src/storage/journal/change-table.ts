@@ -28,7 +28,7 @@ const FLOOR = 1;
 const FIRST_BUCKET = 2;
 const TABLE_WORDS = FIRST_BUCKET + CHANGE_BUCKETS;
 
-/** Creates the tables of all shards. The system commits their pages when they are first written. */
+/** Creates the tables of all shards. */
 export function createChangeTables(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * TABLE_WORDS * 8);
 }

@@ -7,7 +7,7 @@
  * Until `publish`, records are behind the head, where no reader looks. After a failure the next `begin` overwrites
  * them.
  *
- * Invariant 1: begin, append and publish neither wait nor call the system (rule "nothing fails under a latch").
+ * Invariant 1: begin, append and publish neither wait nor run out of pages (rule "nothing fails under a latch").
  * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load
  *              it atomically (JournalWords.loadHead) and see every byte before the head.
  * Invariant 3: the parts of a transaction over several shards are published between one `txBegun` and one `txEnded`,
@@ -34,7 +34,8 @@ import { RecordLog } from './record-log.ts';
 
 /** The share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
 const TRANSACTION_SHARE = 0.75;
-const MAX_UNASKED_BYTES = 16 * 2 ** 20;
+/** The spare pages of a pool are enough for a record of this length from each thread. */
+const MAX_UNASKED_BYTES = 2 * 2 ** 20;
 /** Redis reads lines that begin with # into 1024 bytes. */
 const MAX_LINE_BYTES = 1000;
 /** Writes wait while the ring of parts has fewer free entries. Each running operation adds at most one. */
@@ -53,6 +54,8 @@ export class Journal extends RecordLog {
    * marks, and begin and end in database 0.
    */
   readonly feedsKeeper: boolean;
+  /** After `reserve` has failed: true if the records are too long for any journal, false if memory is short. */
+  isChainFull = false;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -156,7 +159,8 @@ export class Journal extends RecordLog {
    */
   backlogFull(): boolean {
     const { i32, words } = this;
-    if ((i32[words.headLow] - i32[words.writtenLow]) >>> 0 > this.backlogBytes) return true;
+    const backlog = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
+    if (backlog > this.backlogBytes || (backlog > this.blockBytes && this.pool.isTight)) return true;
     return ((i32[words.partHead] - i32[words.partTail]) | 0) > PART_RING - PART_SLACK;
   }
 
@@ -181,10 +185,10 @@ export class Journal extends RecordLog {
     const { i32, words } = this;
     const used = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
     const share = inTransaction ? TRANSACTION_SHARE : 1;
-    if (used + bytes + 2 * this.blockBytes > this.capacityBytes * share) return false;
-    // The pool's spare pages are enough for the backlog of all shards, so only a long record has to ask. The stream may
-    // get it, too.
-    return bytes <= MAX_UNASKED_BYTES || 2 * bytes + this.backlogBytes <= this.pool.sizes().freeBytes * share;
+    this.isChainFull = used + bytes + 2 * this.blockBytes > this.capacityBytes * share;
+    if (this.isChainFull) return false;
+    // The stream of changes, or another thread, may need as much at the same time.
+    return (bytes <= MAX_UNASKED_BYTES && !this.pool.isTight) || this.hasBlocksFor((2 * bytes) / share);
   }
 
   // ---- without the latch -----------------------------------------------------------------------------------------

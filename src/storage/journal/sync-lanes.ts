@@ -106,9 +106,10 @@ function syncOne(files: Files, fd: number): number {
  * Returns true if a group commit could have used lanes, and none run. The caller must start them all, because from now
  * on they get tasks.
  */
-export function takeLaneRequest(memory: JournalMemory): boolean {
+export function takeLaneRequest(memory: JournalMemory, mayStart = () => true): boolean {
   const i32 = new Int32Array(memory.control);
   if (Atomics.exchange(i32, GLOBAL.lanesWanted, 0) === 0) return false;
+  if (Atomics.load(i32, GLOBAL.lanesRunning) !== 0 || !mayStart()) return false;
   // A lane also runs a task that it was given before it started.
   return Atomics.exchange(i32, GLOBAL.lanesRunning, memory.lanes) === 0;
 }

@@ -7,7 +7,8 @@
  * worst to a wrong address.
  */
 
-import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { OFFSET_MASK } from '../../../native-free-shm/memory/arena-layout.ts';
+import { guessWords } from '../../../native-free-shm/memory/segment-views.ts';
 import {
   headerBytesOf,
   keyBytesOf,
@@ -72,7 +73,7 @@ export class Prefetcher {
     let structures = 0;
     for (let i = 0; i < count; i++) {
       const bucket = buckets[i];
-      const words = spaces[i].arena.i32[bucket >>> SEGMENT_SHIFT];
+      const words = guessWords(spaces[i].arena.i32, bucket);
       if (words !== undefined) seen ^= words[(bucket & OFFSET_MASK) << 2];
     }
     for (let i = 0; i < count; i++) buckets[i] = spaces[i].table.likelyIn(buckets[i], hashes[i]);
@@ -80,13 +81,13 @@ export class Prefetcher {
     // into the next one.
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
-      const words = spaces[i].arena.i32[entry >>> SEGMENT_SHIFT];
+      const words = guessWords(spaces[i].arena.i32, entry);
       if (words !== undefined) seen ^= words[((entry & OFFSET_MASK) << 2) + LINE_WORDS / 2];
     }
     for (let i = 0; i < count; i++) {
       const entry = buckets[i];
       buckets[i] = 0;
-      const words = spaces[i].arena.i32[entry >>> SEGMENT_SHIFT];
+      const words = guessWords(spaces[i].arena.i32, entry);
       if (entry === 0 || words === undefined) continue;
       const at = (entry & OFFSET_MASK) << 2;
       const meta = words[at + WORD_META];
@@ -105,7 +106,7 @@ export class Prefetcher {
     let seen = 0;
     for (let i = 0; i < count; i++) {
       const root = buckets[i];
-      const words = spaces[i].arena.i32[root >>> SEGMENT_SHIFT];
+      const words = guessWords(spaces[i].arena.i32, root);
       if (root === 0 || words === undefined) continue;
       const at = (root & OFFSET_MASK) << 2;
       seen ^= words[at] ^ words[at + LINE_WORDS];

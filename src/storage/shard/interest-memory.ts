@@ -1,5 +1,6 @@
 /** The shared memory for watches and blocked clients of a shard; interest-table.ts and waiter-queues.ts use it. */
 import { type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
+import { tableCapacity } from '../../../native-free-shm/system-room.ts';
 
 /** The address space per shard. It is committed as it is used. */
 const INTEREST_ARENA_BYTES = 64 << 20;
@@ -14,10 +15,10 @@ export interface InterestMemory {
   arena: ArenaMemory;
 }
 
-/** Returns the empty memory for one shard. Its arena is apart from the data, and has INTEREST_ARENA_BYTES. */
-export function createInterestMemory(databases: number): InterestMemory {
+/** Returns the empty memory for one of `shards` shards. Its arena is apart from the data. */
+export function createInterestMemory(databases: number, shards: number): InterestMemory {
   return {
     roots: new SharedArrayBuffer((databases + COUNTS) * 4),
-    arena: createArenaMemory(INTEREST_ARENA_BYTES),
+    arena: createArenaMemory(tableCapacity(INTEREST_ARENA_BYTES, shards)),
   };
 }

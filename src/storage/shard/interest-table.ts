@@ -20,6 +20,7 @@
  *              and to a new ticket only by its client's own thread. A thread with the latches of all keys that a client
  *              watches sees every mark.
  */
+import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
@@ -57,7 +58,7 @@ export class InterestTable {
   readonly ks: Keyspace;
   readonly header: Int32Array;
   /** The watch words of all clients. */
-  private readonly watchWords: Int32Array;
+  private readonly watchWords: GrowingMemory;
   private readonly watchesRoot: number;
   private readonly watchedKeysRoot: number;
   private readonly locksRoot: number;
@@ -67,7 +68,7 @@ export class InterestTable {
    * `ks` is the keyspace of the same shard, and `header` the Int32 words of its header. `watchWords` are the watch
    * words of all clients.
    */
-  constructor(memory: InterestMemory, ks: Keyspace, header: Int32Array, watchWords: Int32Array) {
+  constructor(memory: InterestMemory, ks: Keyspace, header: Int32Array, watchWords: GrowingMemory) {
     this.arena = new Arena(memory.arena);
     this.table = new HashTable(this.arena, ENTRY_BYTES, ENTRY_BYTES);
     this.roots = new Int32Array(memory.roots);
@@ -92,6 +93,7 @@ export class InterestTable {
   /** Returns the entry of a key, or 0 if there is none. */
   find(db: number, hash: number, buf: Buffer, start: number, end: number): number {
     const root = this.roots[db];
+    this.arena.pool.follow();
     return root === 0 ? 0 : this.table.find(root, hash, buf, start, end);
   }
 
@@ -240,7 +242,7 @@ export class InterestTable {
 
   private mark(watch: number): void {
     const ticket = this.word(watch, TICKET);
-    Atomics.compareExchange(this.watchWords, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
+    Atomics.compareExchange(this.watchWords.i32, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
   }
 
   /**

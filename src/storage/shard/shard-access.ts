@@ -1,7 +1,8 @@
 /** One thread's access to all shards: headers, latches, keyspaces, doorbells and heartbeats in the shared memory. */
 
+import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
+import { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { SnapshotMemoryGauge } from '../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -70,10 +71,18 @@ export class ShardAccess {
     );
     this.heartbeats = new Heartbeats(this.process, PROCESS.heartbeats);
     const readers = (this.readers = new ReaderFlags(shared.readers));
-    this.latches = this.headers.map(
-      ({ i32 }, shard) =>
-        new Latch(i32, SHARD.latch, thread, this.doorbells, this.heartbeats, () => readers.awaitReaders(shard)),
-    );
+    this.latches = this.headers.map(({ i32 }, shard) => {
+      const pool = PagePool.of(shared.shards[shard].arena.pool);
+      return new Latch(
+        i32,
+        SHARD.latch,
+        thread,
+        this.doorbells,
+        this.heartbeats,
+        () => readers.awaitReaders(shard),
+        pool,
+      );
+    });
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(
       (shard, i) =>
@@ -104,6 +113,11 @@ export class ShardAccess {
     this.latchPriority = new LatchPriority(this.process, PROCESS.latchPriority, thread, this.doorbells);
   }
 
+  /** Calls PagePool.follow for reads without a latch. A latch does that by itself. */
+  followPools(): void {
+    for (let i = 0; i < this.pools.length; i++) this.pools[i].follow();
+  }
+
   /** Returns the live bytes of all shards: data, their tables and secondary indexes. */
   liveBytes(): number {
     let sum = 0;
@@ -121,7 +135,7 @@ export class ShardAccess {
   }
 
   /** Creates the interest table of each shard. `watchWords` are the watch words of all clients (ClientRecords). */
-  interestTables(shared: SharedMemory, watchWords: Int32Array): InterestTable[] {
+  interestTables(shared: SharedMemory, watchWords: GrowingMemory): InterestTable[] {
     return shared.shards.map(
       (shard, i) => new InterestTable(shard.interest, this.spaces[i], this.headers[i].i32, watchWords),
     );

@@ -22,7 +22,7 @@ const ALL_CHANGED = ERA + 2;
 const FIRST_COUNTER = 16;
 const WORDS = FIRST_COUNTER + COUNTERS;
 
-/** Creates the words of all shards. The system commits their pages when they are first written. */
+/** Creates the words of all shards. */
 export function createVersionMemory(shards: number): SharedArrayBuffer {
   return sparseBytes(shards * WORDS * 8);
 }

@@ -302,10 +302,7 @@ export interface SharedMemoryOptions {
   hashKey: [number, number];
 }
 
-/**
- * Creates the memory of all shards and the process words. The system commits memory as it is used, so its size costs
- * nothing.
- */
+/** Creates the memory of all shards and the process words. The pools are only reserved, so their size costs nothing. */
 export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
   const { arenaBytes } = options;
   const pools = Array.from({ length: options.pools ?? 1 }, () => createPoolMemory(arenaBytes, spareBytes(arenaBytes)));
@@ -318,7 +315,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
       sizes: createKeySizes(options.rootCount ?? options.databases),
       arena: createArenaIn(pool),
       index: createKeyIndexMemory(pool),
-      interest: createInterestMemory(options.databases),
+      interest: createInterestMemory(options.databases, options.shards),
       snapshot: createCopyOnWriteMemory(pool),
     });
   }

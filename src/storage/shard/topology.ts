@@ -2,7 +2,7 @@
  * The topology table: the nodes, their addresses and their slots. One thread replaces it as a whole, so readers never
  * see half a change.
  */
-import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import { NodeListCodec } from '../keyspace/slot-text.ts';
 
@@ -80,5 +80,5 @@ export function openTopology(memory: SharedArrayBuffer): TopologyTable {
 
 /** Creates the shared memory of an empty topology table. The system commits it as it is used. */
 export function createTopologyMemory(splitsBySlot = false): SharedArrayBuffer {
-  return sparseBytes(splitsBySlot ? LARGE_TABLE_BYTES : TABLE_BYTES);
+  return createGrowingMemory(splitsBySlot ? LARGE_TABLE_BYTES : TABLE_BYTES);
 }

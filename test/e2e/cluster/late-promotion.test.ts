@@ -44,7 +44,7 @@ test('a replica promoted while loading makes redirected clients wait, and keeps 
 test('a replica without the data of its group reports an infinite data age', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
-  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26, []);
+  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, []);
   const stream = new StreamLog(memory.replication, () => {});
   const watch = new LocalWatch(memory, settings, () => {});
   const inGroup = (groupId: string, ...ids: string[]) => ids.map((id) => ({ id, groupId }) as NodeRecord);

@@ -39,7 +39,7 @@ test('a master with a stuck acceptor is replaced', async () => {
 test('repeated acceptor pauses shorter than the node timeout do not count as stuck', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
-  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, 1 << 26, []);
+  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, []);
   const watch = new LocalWatch(memory, settings, () => {});
   const { heartbeats } = watch.access;
   let nowMs = 0;

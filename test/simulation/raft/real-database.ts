@@ -1,5 +1,4 @@
 /** The product's commands, sessions, gate, keyspace, journals and outbox, as one worker without sockets. */
-import { giveBackPages } from '../../../native-free-shm/shared-bytes.ts';
 import type { Session } from '../../../src/engine/api/session/session.ts';
 import { ANSWERED } from '../../../src/engine/api/session/verdict.ts';
 import { QuorumWaits } from '../../../src/features/raft/data/quorum-waits.ts';
@@ -25,9 +24,6 @@ import {
   STALE_MS,
   shardOfKey,
 } from './simulation-parts.ts';
-
-// This process creates and discards thousands of nodes, so their memory must be released.
-giveBackPages();
 
 export const REAL_PARTS: NodeDeps = {
   script: 'raft:simulate-real',

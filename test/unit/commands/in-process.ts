@@ -3,6 +3,7 @@
  * reply is returned as bytes. `effects()` returns what the commands journalled.
  */
 
+import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
@@ -333,7 +334,7 @@ export class InProcess {
       latencyEvents: new LatencyEvents(createLatencyEvents()),
       aclLog: new AclLog(createAclLog()),
       ownCounters: counters.own(0),
-      topology: new SharedJson(new SharedArrayBuffer(64)),
+      topology: new SharedJson(createGrowingMemory(64)),
       slotLoads: new SlotLoads(createSlotLoads(SLOTS)),
       latches: access.latches,
       shardLoads: new ShardLoads(createShardLoads(shards, 1), 0),

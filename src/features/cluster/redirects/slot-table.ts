@@ -10,7 +10,7 @@
  * old table.
  */
 
-import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
@@ -59,7 +59,7 @@ export interface SlotTableMemory {
 /** Creates the memory of a table in which no slot has an owner. */
 export function createSlotTable(): SlotTableMemory {
   return {
-    layout: sparseBytes(SLOT_LAYOUT_BYTES),
+    layout: createGrowingMemory(SLOT_LAYOUT_BYTES),
     holds: new SharedArrayBuffer((FIRST_SLOT + SLOTS) * 4),
     hidden: new SharedArrayBuffer(HIDDEN_SLOTS_BYTES),
   };

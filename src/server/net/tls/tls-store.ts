@@ -6,7 +6,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { sparseBytes } from '../../../../native-free-shm/shared-bytes.ts';
+import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { SSL_TICKET_KEY_BYTES } from '../../../env/ssl-context.ts';
@@ -27,7 +27,7 @@ export class TlsStore {
   private readonly shared: SharedJson<SharedTls>;
 
   static create(): SharedArrayBuffer {
-    return sparseBytes(BYTES);
+    return createGrowingMemory(BYTES);
   }
 
   constructor(memory: SharedArrayBuffer) {

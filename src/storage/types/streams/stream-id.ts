@@ -273,7 +273,7 @@ function lenientUnsigned(text: string): bigint {
 /** Order of blocks that begin with an id, for ordered trees with the milliseconds as key. */
 export class IdOrder implements TieBreak {
   readonly probe = new StreamId();
-  private readonly i32: Int32Array[];
+  private readonly i32: readonly Int32Array[];
 
   constructor(arena: Arena) {
     this.i32 = arena.i32;

@@ -2,6 +2,7 @@
  * Every command that an attached thread runs itself leaves the server's memory as it was, and replies what the server
  * replies. The reader is in the server's thread here, so nothing else runs between two looks at the memory.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,16 +25,12 @@ import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { CommandGenerator } from '../../../e2e/fuzz/command-generator.ts';
 import { PREFIXES, samplesOf, TAGS, TYPES } from '../../../e2e/fuzz/sample-keys.ts';
 import { seedOf } from '../../../support/property-seed.ts';
+import { buffersIn } from '../../../support/shared-buffers.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
 const ROUNDS = Number(process.env['LOCAL_READ_ROUNDS'] ?? 4);
 const LINES_PER_COMMAND = 12;
 const LEFT_TO_SERVER = Symbol('left to the server');
-
-function buffersIn(value: unknown): SharedArrayBuffer[] {
-  if (value instanceof SharedArrayBuffer) return [value];
-  return typeof value === 'object' && value !== null ? Object.values(value).flatMap(buffersIn) : [];
-}
 
 function blocksSum(memory: ArenaMemory): number {
   const arena = new Arena(memory);
@@ -56,7 +53,7 @@ async function start(options: ServerOptions = {}) {
   onTestFinished(() => server.close().finally(() => lifeline.close()));
   const bell = new Doorbell(new Int32Array(admission.control), CONTROL.doorbell);
   const reads = new LocalReads(admission, new ReadReporter(admission.slot, bell), () => server.clock.now());
-  const buffers = [...new Set(buffersIn([admission.shared, admission.journal, admission.settings, admission.time]))];
+  const buffers = buffersIn([admission.shared, admission.journal, admission.settings, admission.time]);
   const { shards } = admission.shared;
   // The segments of the pool are gigabytes of address space, so there the live blocks stand for the whole.
   const views = buffers

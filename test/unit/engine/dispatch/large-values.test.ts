@@ -172,7 +172,7 @@ describe('a long value that is stored', () => {
   });
 
   test('is allocated only once, and rejected if it does not fit', () => {
-    const rig = new WorkerRig({ arenaBytes: 32 << 20 });
+    const rig = new WorkerRig({ arenaBytes: 40 << 20 });
     const [worker] = rig.workers;
     const client = worker.connect();
     expect(worker.send(client, 'SET', 'k', 'x'.repeat(18 << 20))).toBe('+OK\r\n');

@@ -4,6 +4,7 @@
  * outside thread.
  */
 
+import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
 import { Counters } from '../../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { createRingMemory, RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
@@ -244,7 +245,7 @@ export class RigWorker {
         errorStats: new ErrorStats(createErrorStats(1), 0),
         latencyHistograms: new LatencyHistograms(createLatencyHistograms(COMMANDS.byId.length, 1), 0),
         latencyEvents: new LatencyEvents(createLatencyEvents()),
-        topology: new SharedJson(new SharedArrayBuffer(64)),
+        topology: new SharedJson(createGrowingMemory(64)),
         shardLoads: new ShardLoads(createShardLoads(options.shards, 1), 0),
         aclLog: new AclLog(rig.aclLog),
         ownCounters: counters.own(0),

@@ -17,7 +17,7 @@ describe('an arena with two threads attached', () => {
     const table = new HashTable(arena, 16, 28);
     const heap = new ExpiryHeap(arena, BACK_WORD);
     // This nearly fills the first segment, so that the threads soon use the second.
-    const ballast = arena.allocate(2 ** 30 - 2 ** 18);
+    const ballast = arena.allocate(2 ** 24 - 2 ** 18);
     const root = table.create();
     const heapRoot = heap.create();
     const turn = new Int32Array(new SharedArrayBuffer(4));
@@ -42,7 +42,7 @@ describe('an arena with two threads attached', () => {
       }
     }
     expect(table.count(root)).toBe(staying);
-    expect(memory.pool.segments.length).toBe(3);
+    expect(arena.u8.length).toBe(3);
     expect(heap.count(heapRoot)).toBe(staying);
     arena.release(ballast);
     expect(checkMemory(memory).liveBytes).toBe(arena.liveBytes());

@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { Arena, type ArenaMemory, createArenaIn, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { CLASS_BYTES, MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
+import { bufferOf } from '../../../../native-free-shm/shared-bytes.ts';
 import { seeded } from '../entry-fixture.ts';
+import { poolOfOneSegment } from '../one-segment.ts';
 
 const MIB = 2 ** 20;
 const GIB = 2 ** 30;
@@ -10,12 +12,17 @@ const GIB = 2 ** 30;
 /** A copy of an arena's memory, to try several sequences of requests. */
 function copyOf(memory: ArenaMemory): ArenaMemory {
   const copy = (from: SharedArrayBuffer): SharedArrayBuffer => {
-    const to = new SharedArrayBuffer(from.byteLength);
-    Buffer.from(from).copy(Buffer.from(to));
+    const to = new SharedArrayBuffer(from.byteLength, from.growable ? { maxByteLength: from.maxByteLength } : {});
+    bufferOf(from).copy(bufferOf(to));
     return to;
   };
-  const { control, pageTable, segments } = memory.pool;
-  const pool = { ...memory.pool, control: copy(control), pageTable: copy(pageTable), segments: segments.map(copy) };
+  const { control, segmentWords, segments } = memory.pool;
+  const pool = {
+    ...memory.pool,
+    control: copy(control),
+    segmentWords: copy(segmentWords),
+    segments: segments.map(copy),
+  };
   return { ...memory, control: copy(memory.control), pool };
 }
 
@@ -130,7 +137,7 @@ describe('Arena.reserve', () => {
     const arena = new Arena(createArenaMemory(64 * MIB));
     expect(arena.reserve(20 * MIB)).toBe(true);
     expect(arena.reserve(64 * MIB)).toBe(false);
-    const large = new Arena(createArenaMemory(GIB));
+    const large = new Arena(createArenaIn(poolOfOneSegment(GIB)));
     expect(large.reserve(513 * MIB)).toBe(true);
     expect(large.reserve(1100 * MIB)).toBe(false);
   });

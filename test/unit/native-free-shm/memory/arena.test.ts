@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
+import { MAX_POOL_BYTES } from '../../../../native-free-shm/memory/pool-segments.ts';
 import { CLASS_BYTES, MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
 
 const MIB = 2 ** 20;
@@ -65,7 +66,12 @@ describe('arena', () => {
           expectUntouched(arena, block);
           arena.release(block.handle);
         }
-        expect(checkMemory(memory)).toMatchObject({ liveBytes: 0, liveBlocks: 0, slabs: 0, freeRuns: 1 });
+        expect(checkMemory(memory)).toMatchObject({
+          liveBytes: 0,
+          liveBlocks: 0,
+          slabs: 0,
+          freeRuns: arena.u8.length - 1,
+        });
         expect(arena.liveBytes()).toBe(0);
       }),
       { numRuns: 40 },
@@ -79,23 +85,21 @@ describe('arena', () => {
     expect(() => {
       for (;;) handles.push(arena.allocate(48));
     }).toThrow(ArenaFullError);
-    // Page 0 is never allocated, so one slab fewer fits.
-    expect(handles.length).toBe(31 * Math.floor(65536 / 48));
+    expect(handles.length).toBe(32 * Math.floor(65536 / 48));
     expect(new Set(handles).size).toBe(handles.length);
     expect(checkMemory(memory).liveBytes).toBe(handles.length * 48);
     for (const handle of handles) arena.release(handle);
     expect(checkMemory(memory).freeRuns).toBe(1);
     expect(arena.usedPageBytes()).toBe(0);
-    expect(arena.pool.residentBytes()).toBe(31 * 65536);
+    expect(arena.pool.residentBytes()).toBe(32 * 65536);
   });
 
   it('serves values of 512 MiB from several segments', () => {
     const memory = createArenaMemory(3 * GIB);
     const arena = new Arena(memory);
-    expect(memory.pool.segments.length).toBe(3);
-    // the reserved page 0 takes one of the two halves of the first segment
+    // Half of the first GiB is in shorter segments.
     const handles = [1, 2, 3, 4, 5].map(() => arena.allocate(512 * MIB));
-    expect(new Set(handles.map((handle) => handle >>> SEGMENT_SHIFT))).toEqual(new Set([0, 1, 2]));
+    expect(new Set(handles.map((handle) => handle >>> SEGMENT_SHIFT))).toEqual(new Set([1, 2, 3]));
     expect(() => arena.allocate(512 * MIB)).toThrow(ArenaFullError);
     expect(() => arena.allocate(2 * GIB)).toThrow(ArenaFullError);
     for (const handle of handles) arena.release(handle);
@@ -111,23 +115,23 @@ describe('arena', () => {
     first.push(arena.allocate(900 * MIB));
     expect(arena.reserve(2 * GIB, 700 * MIB)).toBe(false);
     for (const handle of first) arena.release(handle);
-    expect(checkMemory(memory)).toMatchObject({ liveBlocks: 0, freeRuns: 4, freePages: (4 * GIB) / 4096 - 1 });
+    expect(checkMemory(memory)).toMatchObject({ liveBlocks: 0, freeRuns: 3, freePages: (3 * GIB) / 4096 });
   });
 
-  it('reaches the last byte of 64 GiB with negative handles', () => {
-    const memory = createArenaMemory(64 * GIB);
+  it('reaches the last of 64 segments with negative handles', () => {
+    const memory = createArenaMemory(MAX_POOL_BYTES);
     const arena = new Arena(memory);
     const handles: number[] = [];
-    for (let i = 0; i < 64; i++) handles.push(arena.allocate(GIB - 65536));
+    for (const pages of memory.pool.segmentPages.slice(1)) handles.push(arena.allocate(pages * 4096 - 65536));
     expect(handles.filter((handle) => handle < 0).length).toBe(32);
     const small: number[] = [];
     for (let i = 0; i < 200; i++) small.push(arena.allocate(16000));
     for (const handle of small) arena.u8[handle >>> SEGMENT_SHIFT][(handle & OFFSET_MASK) << 4] = 1;
     expect(small.some((handle) => handle < 0)).toBe(true);
-    expect(checkMemory(memory).liveBlocks).toBe(264);
+    expect(checkMemory(memory).liveBlocks).toBe(263);
     for (const handle of [...handles, ...small]) arena.release(handle);
-    expect(checkMemory(memory)).toMatchObject({ liveBlocks: 0, freeRuns: 64 });
-    expect(() => createArenaMemory(65 * GIB)).toThrow(RangeError);
+    expect(checkMemory(memory)).toMatchObject({ liveBlocks: 0, freeRuns: 63 });
+    expect(() => createArenaMemory(MAX_POOL_BYTES + 1)).toThrow(RangeError);
   });
 
   it('rejects handles that are not live blocks', () => {
@@ -197,7 +201,7 @@ describe('arena', () => {
     const zeroed = arena.allocateZeroed(5000);
     expect(zeroed).toBe(first);
     const start = (zeroed & OFFSET_MASK) << 4;
-    expect(arena.u8[0].subarray(start, start + 5000).every((byte) => byte === 0)).toBe(true);
+    expect(arena.u8[1].subarray(start, start + 5000).every((byte) => byte === 0)).toBe(true);
     arena.willChange(zeroed);
     arena.release(zeroed);
     expect(arena.mutations).toBe(before + 3);

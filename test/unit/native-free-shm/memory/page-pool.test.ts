@@ -7,6 +7,7 @@ import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.t
 import { createPoolMemory, type DiscardPages, PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 import { seeded } from '../entry-fixture.ts';
+import { poolOfOneSegment } from '../one-segment.ts';
 import { PoolUser, zeroPages } from '../pool-user.ts';
 
 const MIB = 2 ** 20;
@@ -30,7 +31,7 @@ function shareAPool(seed: number, discard: DiscardPages): void {
   expect(pool.sizes().usedBytes).toBe(0);
   while (pool.purge(MIB, discard) > 0);
   expect(pool.residentBytes()).toBe(0);
-  expect(checkMemory(users[0].memory).freeRuns).toBe(2);
+  expect(checkMemory(users[0].memory).freeRuns).toBe(pool.u8.length - 1);
 }
 
 it('arenas that share a pool keep their blocks while pages move between them and go back to the system', () => {
@@ -82,7 +83,7 @@ it('a long reservation succeeds although clean and dirty runs alternate', () => 
 });
 
 it('what one arena frees serves the next, so no more pages become resident', () => {
-  const memory = createPoolMemory(256 * MIB);
+  const memory = poolOfOneSegment(256 * MIB);
   for (const bytes of [100, 3000, 100_000, 100, 16 * MIB]) {
     const arena = new Arena(createArenaIn(memory));
     const blocks: number[] = [];
@@ -94,7 +95,7 @@ it('what one arena frees serves the next, so no more pages become resident', () 
 });
 
 it('a block that is a little longer than the one just freed gets its pages', () => {
-  const arena = new Arena(createArenaIn(createPoolMemory(256 * MIB)));
+  const arena = new Arena(createArenaIn(poolOfOneSegment(256 * MIB)));
   for (const mebibytes of [50, 51, 52]) arena.release(arena.allocate(mebibytes * MIB));
   expect(arena.pool.residentBytes()).toBe(52 * MIB);
 });
@@ -110,7 +111,7 @@ it('only arenas that may do so get spare pages', () => {
 });
 
 it('a large reservation ends with trim, and an arena cannot release the long block of another', () => {
-  const memory = createPoolMemory(64 * MIB);
+  const memory = poolOfOneSegment(64 * MIB);
   const [one, other] = [0, 1].map(() => new Arena(createArenaIn(memory)));
   expect([one.reserve(25 * MIB), other.reserve(25 * MIB)]).toEqual([true, false]);
   one.trim();
@@ -133,5 +134,5 @@ it('three threads share a pool without losing a page or a byte', async () => {
   );
   expect(await Promise.all(threads.map((thread) => once(thread, 'exit')))).toEqual([[0], [0], [0]]);
   expect(PagePool.of(pool).sizes().usedBytes).toBe(0);
-  expect(checkMemory(createArenaIn(pool)).freeRuns).toBe(1);
+  expect(checkMemory(createArenaIn(pool)).freeRuns).toBe(2);
 });

@@ -1,11 +1,12 @@
 import { expect, it } from 'vitest';
-import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
 import { PoolKeeper } from '../../../../native-free-shm/memory/pool-keeper.ts';
+import { poolOfOneSegment } from '../one-segment.ts';
 
 const MIB = 2 ** 20;
 
 function setUp(canDiscard = true) {
-  const arena = new Arena(createArenaMemory(256 * MIB));
+  const arena = new Arena(createArenaIn(poolOfOneSegment(256 * MIB)));
   const keeper = new PoolKeeper(arena.pool, () => (canDiscard ? () => true : null));
   /** Plans at `uptimeMs`, does all steps, and returns the free and resident MiB. */
   const work = (uptimeMs: number, maxGrowthBytes = Infinity): number => {
@@ -34,7 +35,7 @@ it('prefaults no more than the data may grow or a sixteenth of it, and stops at 
   arena.allocate(32 * MIB);
   expect(work(100)).toBeOneOf([8, 10]);
   arena.allocate(122 * MIB);
-  expect(work(200)).toBe(6 - 1 / 256);
+  expect(work(200)).toBe(6);
 });
 
 it('returns pages that nobody has needed for two seconds, and keeps those that come and go', () => {

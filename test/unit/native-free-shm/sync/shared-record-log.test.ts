@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
 import {
   type LogRecord,
   RECORD_LOG_WORDS,
@@ -36,7 +37,7 @@ test('all threads see the same map whenever they read, even after the log restar
   fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), (changes) => {
       const words = new Int32Array(new SharedArrayBuffer(RECORD_LOG_WORDS * 4));
-      const memory = new SharedArrayBuffer(256);
+      const memory = createGrowingMemory(256);
       const threads = [new Reader(words, memory), new Reader(words, memory)];
       const model = new Map<string, string>();
       for (const { thread, records, reads } of changes) {
@@ -54,7 +55,7 @@ test('all threads see the same map whenever they read, even after the log restar
 });
 
 test('a change that exceeds the capacity fails and changes nothing', () => {
-  const reader = new Reader(new Int32Array(new SharedArrayBuffer(RECORD_LOG_WORDS * 4)), new SharedArrayBuffer(64));
+  const reader = new Reader(new Int32Array(new SharedArrayBuffer(RECORD_LOG_WORDS * 4)), createGrowingMemory(64));
   const set = (value: string) => reader.log.change(() => [{ kind: SET, name: 'a', body: Buffer.from(value) }]);
   expect(set('old')).toBe(true);
   expect(set('x'.repeat(60))).toBe(false);

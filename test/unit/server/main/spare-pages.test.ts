@@ -4,11 +4,11 @@
  */
 import { expect, test } from 'vitest';
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
-import { createPoolMemory, type PoolMemory } from '../../../../native-free-shm/memory/page-pool.ts';
-import type { SettingsMemory } from '../../../../src/config/settings-store.ts';
+import { createPoolMemory, PagePool, type PoolMemory } from '../../../../native-free-shm/memory/page-pool.ts';
 import { processHost } from '../../../../src/env/host.ts';
-import { createProcessMemory } from '../../../../src/server/main/process-memory.ts';
 import { type SnapshotDeps, Snapshots } from '../../../../src/server/persistence/snapshots.ts';
+import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
+import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import { spareBytes } from '../../../../src/storage/shard/pool-capacity.ts';
@@ -28,14 +28,14 @@ function fillWithData(pool: PoolMemory): Arena {
 
 test('writes wait before the journals exceed their share, and the replication stream has one, too', () => {
   const shards = 4;
-  const { settings } = new InProcess({ settings: { workers: '1', 'max-workers': '1' } });
-  const memory = createProcessMemory(settings, {} as SettingsMemory, 1, { shards }, 0, DATA_BYTES, []);
-  fillWithData(memory.journal.pools[0]);
+  const pool = createPoolMemory(DATA_BYTES, spareBytes(DATA_BYTES));
+  const journals = createJournalMemory(shards, { pools: new Array(shards).fill(pool) });
+  fillWithData(pool);
   const record = Buffer.alloc(10_000);
   let unwrittenBytes = 0;
   for (let shard = 0; shard < shards; shard++) {
-    openJournal(memory.journal, shard, { position: 0, fd: 1, fileBytes: 0, salt: 0, policy: POLICY.everysec });
-    const journal = new Journal(memory.journal, shard, new MemoryFiles());
+    openJournal(journals, shard, { position: 0, fd: 1, fileBytes: 0, salt: 0, policy: POLICY.everysec });
+    const journal = new Journal(journals, shard, new MemoryFiles());
     while (!journal.backlogFull()) {
       journal.begin(0);
       journal.verbatim(0, record, 0, record.length);
@@ -45,16 +45,24 @@ test('writes wait before the journals exceed their share, and the replication st
   }
   // The last record of each shard may exceed the limit.
   expect(unwrittenBytes).toBeLessThanOrEqual(SHARE_BYTES + shards * record.length);
-  // The stream keeps half of its capacity.
-  const { blocks, blockBytes } = memory.replication;
-  expect((blocks * blockBytes) / 2).toBeLessThanOrEqual(SHARE_BYTES);
+  const stream = new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 30, pool), () => {});
+  stream.backlogBytes = 2 ** 29;
+  stream.cut([]);
+  const usedBytes = PagePool.of(pool).sizes().usedBytes;
+  for (let bytes = 0; bytes < 2 * DATA_BYTES; bytes += record.length) {
+    stream.begin();
+    stream.put(record, 0, record.length);
+    stream.commit();
+  }
+  expect(PagePool.of(pool).sizes().usedBytes - usedBytes).toBeLessThanOrEqual(SHARE_BYTES);
+  expect([stream.read(0, record), stream.read(stream.end() - MIB, record)]).toEqual([-1, record.length]);
 });
 
 test('a long record needs pages for the journal and for the replication stream', () => {
-  const pool = createPoolMemory(DATA_BYTES, 48 * MIB);
+  const pool = createPoolMemory(DATA_BYTES, 16 * MIB);
   fillWithData(pool);
   const journal = new Journal(createJournalMemory(1, { pools: [pool], backlogBytes: MIB }), 0, new MemoryFiles());
-  expect([journal.reserve(20 * MIB), journal.reserve(30 * MIB)]).toEqual([true, false]);
+  expect([journal.reserve(7 * MIB), journal.reserve(9 * MIB)]).toEqual([true, false]);
 });
 
 test('the snapshot of a connection ends when its old bytes exceed their share', () => {

@@ -1,0 +1,84 @@
+/**
+ * Shared memory for a table that is rarely full. It is committed from the front, as far as it is used.
+ *
+ *   | Int32: committed bytes | Int32: capacity | … to byte 64 | committed … | reserved … |
+ *
+ * A write beyond the end of a view vanishes without an error. So no user keeps a view: each access goes through a
+ * getter, which notices the growth by any thread (rule "no view is stale").
+ *
+ * Invariant 1: the word of the committed bytes rises after the buffer has grown, and before `reach` returns. So a
+ *              thread that learns of an offset through a lock, an atomic word or a message finds it in its views.
+ */
+import { commitBytes, reserveBytes } from './shared-bytes.ts';
+import { raiseWord } from './sync/word-lock.ts';
+import { tableCapacity } from './system-room.ts';
+
+const COMMITTED = 0;
+const CAPACITY = 1;
+const HEAD_BYTES = 64;
+/** This much is committed from the start. */
+const FIRST_BYTES = 8 * 1024;
+/** Up to this size a table may use the room that the data leaves, so a full server still takes clients. */
+const SMALL_BYTES = 64 * 2 ** 20;
+
+/** Reserves zeroed memory for a GrowingMemory. `wantedBytes` is below 2 GiB; under `ulimit -v` it may get less. */
+export function createGrowingMemory(wantedBytes: number): SharedArrayBuffer {
+  const capacityBytes = tableCapacity(wantedBytes);
+  const bytes = Math.min(capacityBytes, FIRST_BYTES);
+  const memory = reserveBytes(HEAD_BYTES + capacityBytes, HEAD_BYTES + bytes);
+  new Int32Array(memory, 0, 2).set([bytes, capacityBytes]);
+  return memory;
+}
+
+/** One thread's access. Call `reach` before the first use of an offset, and get the views after that. */
+export class GrowingMemory {
+  readonly capacityBytes: number;
+  private readonly memory: SharedArrayBuffer;
+  private readonly head: Int32Array;
+  private viewedBytes = 0;
+  private byteView!: Buffer;
+  private wordView!: Int32Array;
+  private doubleView!: Float64Array;
+
+  constructor(memory: SharedArrayBuffer) {
+    this.memory = memory;
+    this.head = new Int32Array(memory, 0, 2);
+    this.capacityBytes = this.head[CAPACITY];
+    this.renewViews();
+  }
+
+  get bytes(): Buffer {
+    if (this.head[COMMITTED] !== this.viewedBytes) this.renewViews();
+    return this.byteView;
+  }
+
+  get i32(): Int32Array {
+    if (this.head[COMMITTED] !== this.viewedBytes) this.renewViews();
+    return this.wordView;
+  }
+
+  get f64(): Float64Array {
+    if (this.head[COMMITTED] !== this.viewedBytes) this.renewViews();
+    return this.doubleView;
+  }
+
+  /** Commits the bytes before `end`. Returns false if they exceed the capacity, or if the system refuses. */
+  reach(end: number): boolean {
+    return end <= this.head[COMMITTED] || this.grow(end);
+  }
+
+  private grow(end: number): boolean {
+    if (end > this.capacityBytes) return false;
+    const bytes = Math.min(2 ** Math.ceil(Math.log2(end)), this.capacityBytes);
+    if (!commitBytes(this.memory, HEAD_BYTES + bytes, bytes > SMALL_BYTES)) return false;
+    raiseWord(this.head, COMMITTED, bytes);
+    return true;
+  }
+
+  private renewViews(): void {
+    const bytes = (this.viewedBytes = Atomics.load(this.head, COMMITTED));
+    this.byteView = Buffer.from(this.memory, HEAD_BYTES, bytes);
+    this.wordView = new Int32Array(this.memory, HEAD_BYTES, bytes >>> 2);
+    this.doubleView = new Float64Array(this.memory, HEAD_BYTES, bytes >>> 3);
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * Servers commit memory as they need it, and live when the system refuses more. Like Windows, `prlimit --data` counts
+ * what may be written, whether it has been or not.
+ */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { bundleLibrary } from '../../../build/cached-build.ts';
+import { startInThisThread } from '../../../src/embedded/embedded-server.ts';
+import { describeWith } from '../../support/describe-with.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+import { run } from '../../support/run-program.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { buffersIn, committedBytes } from '../../support/shared-buffers.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
+
+const MIB = 2 ** 20;
+const GIB = 2 ** 30;
+const OOM = /^OOM /;
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+async function start(options: Options = {}, limits: string[] = []): Promise<ServerProcess> {
+  const server = await servers.start({
+    command: { ...SKEIN, program: 'prlimit', args: [...limits, SKEIN.program, ...SKEIN.args] },
+    options: { appendonly: 'yes', 'auto-aof-rewrite-percentage': 0, ...options },
+    skeinOptions: { workers: 2, shards: 4, 'connection-routing': 'even', 'enable-debug-command': 'yes' },
+  });
+  onTestFailed(() => console.log(server.log()));
+  return server;
+}
+
+/** Lets the process commit `bytes` more than it has now. */
+function allowMore({ pid }: ServerProcess, bytes: number): void {
+  const committed = Number(/VmData:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))![1]) * 1024;
+  execFileSync('prlimit', ['--pid', String(pid), `--data=${bytes === Infinity ? 'unlimited' : committed + bytes}:`]);
+}
+
+const textOf = (n: number): string => `${n} `.padEnd(20_000, `${n} `);
+const errorOf = (reply: unknown): string => (reply instanceof ReplyError ? reply.message : '');
+
+/** Writes through all clients at once until nearly every write is refused. Returns the numbers of the stored keys. */
+async function fillUp(clients: readonly RespClient[]): Promise<number[]> {
+  const stored: number[] = [];
+  let next = 0;
+  const write = async (client: RespClient): Promise<void> => {
+    for (let before = -1; stored.length > before; ) {
+      before = stored.length;
+      const batch = Array.from({ length: 50 }, () => next++);
+      const replies = await client.pipeline(batch.map((n) => ['SET', n, textOf(n)]));
+      for (const [i, reply] of replies.entries()) {
+        if (reply === 'OK') stored.push(batch[i]);
+        else expect(errorOf(reply)).toMatch(OOM);
+      }
+      expect(next).toBeLessThan(GIB / 20_000);
+    }
+  };
+  await Promise.all(clients.map(write));
+  return stored;
+}
+
+async function rewrite(client: RespClient, meanwhile = async () => {}): Promise<string> {
+  await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 1e9);
+  await client.must('BGREWRITEAOF');
+  await waitUntil('the snapshot', async () => (await infoNumber(client, 'snapshot_memory_limit')) > 0);
+  await meanwhile();
+  await client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
+  await waitUntil('the rewrite', async () => (await infoNumber(client, 'aof_rewrite_in_progress')) === 0);
+  return /aof_last_bgrewrite_status:(\w+)/.exec(String(await client.must('INFO')))![1];
+}
+
+test('an empty server commits few buffers, none with room for a huge page, and can grow beyond 8 GiB', async () => {
+  const server = await startInThisThread({});
+  onTestFinished(() => server.close());
+  const { memory, access } = server['acceptor'];
+  expect(committedBytes(memory)).toBeLessThan(16 * MIB);
+  expect(Math.max(...buffersIn(memory).map(({ byteLength }) => byteLength))).toBeLessThan(2 * MIB);
+  server.db.set('k', 'v');
+  expect(committedBytes(memory)).toBeLessThan(48 * MIB);
+  expect(access.pools[0].capacityBytes).toBeGreaterThan(Math.min(process.availableMemory(), 50 * GIB));
+});
+
+describeWith(['prlimit'], 'under a limit', () => {
+  test('20 embedded servers run at once in 4 GB, half of them with a journal', async () => {
+    const program = join(import.meta.dirname, 'many-servers.cjs');
+    const ended = await run('prlimit', ['--data=4000000000', process.execPath, program, await bundleLibrary(), '20']);
+    expect(ended).toEqual({ code: 0, stdout: '20 servers have their values\n', stderr: '' });
+  });
+
+  test.each(['--data', '--as'])('the program starts, saves and starts again with %s of 4 GB', async (limit) => {
+    const server = await start({}, [`${limit}=4000000000`]);
+    const client = await server.connect();
+    await client.must('SETRANGE', 'long', 50 * MIB, 'end');
+    await client.must('SAVE');
+    await server.kill();
+    const again = await (await start({ dir: server.directory }, [`${limit}=4000000000`])).connect();
+    expect(await again.must('GETRANGE', 'long', -3, -1)).toBe('end');
+  });
+
+  test('writes get OOM when the system refuses, all else goes on, and no acknowledged write is lost', async () => {
+    const server = await start({ 'repl-backlog-size': '1gb' });
+    const replica = await (await start({ appendonly: 'no', replicaof: ['127.0.0.1', server.port] })).connect();
+    const clients = [await server.connect(), await server.connect()];
+    const [client, subscriber] = [clients[0], await server.connect()];
+    await client.must('SET', 'first', 'v');
+    await client.must('WAIT', 1, 0);
+    allowMore(server, 400 * MIB);
+    const stored = await fillUp(clients);
+    expect(stored.length * 20_000).toBeGreaterThan(40 * MIB);
+
+    expect(errorOf(await client.call('EVAL', 'redis.call("SETRANGE", KEYS[1], 9e7, "x")', 1, 'k'))).toMatch(OOM);
+    await subscriber.must('SUBSCRIBE', 'news');
+    expect(await client.must('PUBLISH', 'news', 'full')).toBe(1);
+    expect(String(await subscriber.nextReply())).toContain('full');
+    const greedy = await server.connect();
+    greedy.send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${500 * MIB}\r\nabc`);
+    expect(String(await greedy.nextReply())).toMatch(/^-OOM /);
+    const [some] = stored.slice(-1);
+    expect(errorOf(await client.call('MGET', ...new Array(20_000).fill(some)))).toMatch(OOM);
+    const remove = async () => void (await client.pipeline(stored.splice(0, 20).map((n) => ['DEL', n])));
+    expect(await rewrite(client, remove)).toBe('ok');
+
+    allowMore(server, Infinity);
+    await waitUntil('a write', async () => (await client.call('SETRANGE', 'long', 40 * MIB, 'x')) === 40 * MIB + 1);
+    const digest = await client.must('DEBUG', 'DIGEST');
+    await client.must('WAIT', 1, 0);
+    expect(await replica.must('DEBUG', 'DIGEST')).toBe(digest);
+    await server.kill();
+    const again = await (await start({ dir: server.directory })).connect();
+    expect([await again.must('DEBUG', 'DIGEST'), await again.must('DBSIZE')]).toEqual([digest, stored.length + 2]);
+    for (const n of stored.slice(-100)) expect(await again.must('GET', n)).toBe(textOf(n));
+  });
+
+  test('a snapshot without memory for old bytes fails, and a thread without memory does not start', async () => {
+    const server = await start();
+    const client = await server.connect();
+    allowMore(server, 20 * MIB);
+    expect(errorOf(await client.call('CONFIG', 'SET', 'workers', 3))).toMatch(/no memory for another thread/);
+    allowMore(server, 450 * MIB);
+    const stored = await fillUp([client]);
+    await client.must('DEL', ...stored.splice(0, stored.length / 4));
+    // Writes wait for a snapshot only between operations.
+    const changeAll = [['MULTI'], ...stored.map((n) => ['SETRANGE', n, 0, 'x']), ['EXEC']];
+    expect(await rewrite(client, async () => void (await client.pipeline(changeAll)))).toBe('err');
+    expect(server.log()).toContain('Out of memory for the old bytes');
+    expect(await rewrite(client)).toBe('ok');
+  });
+});

@@ -1,0 +1,123 @@
+/** A pool commits its segments as they are needed. A clone of its memory stands for a thread that has begun earlier. */
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import { expect, it } from 'vitest';
+import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
+import { createPoolMemory, PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
+import {
+  CopyOnWriteStore,
+  createCopyOnWriteMemory,
+} from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { committedBytes, refuseGrowth } from '../../../support/shared-buffers.ts';
+import { waitUntil } from '../../../support/wait-until.ts';
+
+const MIB = 2 ** 20;
+const GIB = 2 ** 30;
+const LOG_BLOCK_PAGES = 64;
+
+/** Returns a pool whose data has filled 64 MiB when the system began to refuse. */
+function refusedPool() {
+  const memory = createPoolMemory(GIB, 256 * MIB);
+  const arena = new Arena(createArenaIn(memory));
+  const blocks = Array.from({ length: 64 }, () => arena.allocate(MIB));
+  return { memory, arena, blocks, pool: arena.pool, allow: refuseGrowth(memory) };
+}
+
+it('commits nothing at first, and then at most twice its data, and a quarter of that for logs', () => {
+  const memory = createPoolMemory(50 * GIB, 256 * MIB);
+  const arena = new Arena(createArenaIn(memory));
+  expect(committedBytes(memory)).toBeLessThan(MIB / 16);
+  while (arena.liveBytes() < 3 * GIB) {
+    arena.allocate(4 * MIB);
+    expect(committedBytes(memory)).toBeLessThan(2.52 * arena.liveBytes() + 32 * MIB);
+  }
+});
+
+it('a long block opens only the segment that it fits into', () => {
+  const memory = createPoolMemory(8 * GIB);
+  new Arena(createArenaIn(memory)).allocate(200 * MIB);
+  expect(Math.floor(committedBytes(memory) / MIB)).toBe(257);
+});
+
+it('prefaulting opens the next segment, so that no command has to', () => {
+  const arena = new Arena(createArenaIn(createPoolMemory(GIB)));
+  arena.allocate(16 * MIB);
+  expect(arena.pool.prefault(MIB)).toBe(MIB);
+});
+
+it.each(['u8', 'i32', 'f64', 'buf', 'view'] as const)('a thread finds a new segment in `%s` without asking', (kind) => {
+  const memory = createArenaIn(createPoolMemory(GIB));
+  const [early, other] = [new Arena(structuredClone(memory)), new Arena(memory)];
+  for (const bytes of [16 * MIB, 64 * MIB, 16 * MIB]) {
+    const handle = other.allocate(bytes);
+    const { buffer, byteOffset, byteLength } = early[kind][handle >>> SEGMENT_SHIFT];
+    new Uint8Array(buffer, byteOffset, byteLength)[((handle & OFFSET_MASK) << 4) + bytes - 1] = 7;
+    expect(other.bytesOf(handle, bytes).at(-1)).toBe(7);
+  }
+  expect(early[kind][4]).toBeUndefined();
+});
+
+it('a thread frees and pins blocks in segments that it has never seen', () => {
+  const memory = createArenaIn(createPoolMemory(GIB));
+  const [one, two, other] = [structuredClone(memory), structuredClone(memory), memory].map((its) => new Arena(its));
+  const [long, short] = [other.allocate(16 * MIB), other.allocate(100)];
+  one.pin(long);
+  two.release(short);
+  expect([other.isPinned(long), checkMemory(memory).liveBlocks]).toEqual([true, 1]);
+});
+
+it('threads that run out of pages at the same time lose no byte, and open no segment twice', async () => {
+  const pool = createPoolMemory(2 * GIB);
+  const ready = new Int32Array(new SharedArrayBuffer(4));
+  const entry = new URL('pool-growth-thread.ts', import.meta.url);
+  const threads = [1, 2, 3].map((fill) => new Worker(entry, { workerData: { pool, ready, fill, threads: 3 } }));
+  expect(await Promise.all(threads.map((thread) => once(thread, 'exit')))).toEqual([[0], [0], [0]]);
+  expect(checkMemory(createArenaIn(pool)).freePages).toBe((512 * MIB) / 4096);
+});
+
+it('a reservation fails while the system refuses, and succeeds when it grants again', async () => {
+  const { arena, allow } = refusedPool();
+  expect(arena.reserve(1000)).toBe(false);
+  allow();
+  await waitUntil('the pool grows', () => arena.reserve(1000));
+});
+
+it('logs have spare pages when the system refuses, whatever snapshots take, until the data makes room', () => {
+  const { memory, arena, blocks, pool } = refusedPool();
+  const store = new Arena(createArenaIn(memory, true));
+  expect([pool.isTight, pool.shareBytes]).toEqual([false, Infinity]);
+  while (store.reserve(MIB / 4)) store.allocate(MIB / 4);
+  while (store.allocatePrivate(MIB / 4) !== 0);
+  expect([pool.isTight, pool.shareBytes]).toEqual([true, 2 * MIB]);
+  expect([7, 9].map((mebibytes) => pool.hasRoomForLogs(mebibytes * MIB, LOG_BLOCK_PAGES))).toEqual([true, false]);
+  for (let bytes = 0; bytes < 7 * MIB; bytes += MIB / 4) expect(pool.takeForLog(LOG_BLOCK_PAGES)).not.toBe(0);
+  for (const block of blocks.slice(0, 16)) arena.release(block);
+  pool.takeForLog(LOG_BLOCK_PAGES);
+  expect(pool.isTight).toBe(false);
+});
+
+it('a pool that has not even got spare pages is tight', () => {
+  const memory = createPoolMemory(GIB, 256 * MIB);
+  refuseGrowth(memory);
+  expect([new Arena(createArenaIn(memory)).reserve(1000), PagePool.of(memory).isTight]).toEqual([false, true]);
+});
+
+it('a snapshot keeps short blocks in spare pages, and gives up at one that does not fit', () => {
+  const { memory, arena, blocks } = refusedPool();
+  const snapshot = new CopyOnWriteStore(createCopyOnWriteMemory(memory), arena);
+  snapshot.begin();
+  arena.release(blocks[0]);
+  const usedBytes = arena.pool.sizes().usedBytes;
+  expect(snapshot.hasGivenUp).toBe(false);
+  for (const block of blocks.slice(1, 20)) arena.willChange(block);
+  expect(snapshot.hasGivenUp).toBe(true);
+  arena.release(blocks[20]);
+  snapshot.end();
+  while (snapshot.clear(100));
+  expect(arena.liveBytes()).toBe(62 * MIB);
+  expect(arena.pool.sizes().usedBytes).toBeLessThan(usedBytes - MIB);
+  snapshot.begin();
+  expect(snapshot.hasGivenUp).toBe(false);
+});
