@@ -37,5 +37,5 @@ test('a thread reads keys in segments that were opened after it has attached', a
     expect(Atomics.wait(words, 1, n, 45_000)).not.toBe('timed-out');
   }
   expect(await reading).toEqual([]);
-  expect(server['acceptor'].access.pools[0].u8.length).toBeGreaterThan(5);
+  expect(server['acceptor']!.access.pools[0].u8.length).toBeGreaterThan(5);
 });

@@ -11,6 +11,7 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ConnectionPool } from '../../../src/embedded/db/connection-pool.ts';
 import { createDb } from '../../../src/embedded/db/create-db.ts';
+import { DbConnection } from '../../../src/embedded/db/db-connection.ts';
 import type { AsyncDb } from '../../../src/embedded/db/db-api.ts';
 import { methodCall, resultOf } from '../../../src/embedded/db/method-call.ts';
 import { allSignatures } from '../../../src/embedded/db/typed-methods.ts';
@@ -193,10 +194,8 @@ describe.each([
     server = await (await library()).createServer({ databases: DATABASES, shards: 2 });
     await server.clock.freeze();
     client = await RespClient.connect(server.port, 3);
-    const pool = new ConnectionPool(
-      () => connect(server.port, server.host),
-      () => new Error('The socket has closed'),
-    );
+    const closedError = () => new Error('The socket has closed');
+    const pool = new ConnectionPool((db) => new DbConnection(connect(server.port, server.host), db, closedError));
     socketDb = createDb(Object.assign(pool, { run: () => expect.unreachable() })).async;
     payloads = {
       ...(await collectPayloads((words) => client.call(...words))),

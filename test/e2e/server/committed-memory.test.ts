@@ -76,7 +76,7 @@ async function rewrite(client: RespClient, meanwhile = async () => {}): Promise<
 test('an empty server commits few buffers, none with room for a huge page, and can grow beyond 8 GiB', async () => {
   const server = await startInThisThread({});
   onTestFinished(() => server.close());
-  const { memory, access } = server['acceptor'];
+  const { memory, access } = server['acceptor']!;
   expect(committedBytes(memory)).toBeLessThan(16 * MIB);
   expect(Math.max(...buffersIn(memory).map(({ byteLength }) => byteLength))).toBeLessThan(2 * MIB);
   server.db.set('k', 'v');

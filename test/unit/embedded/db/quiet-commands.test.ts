@@ -215,7 +215,7 @@ test('beside a journal, GET goes the short way only when all that it could show 
   for (const appendfsync of ['everysec', 'always'] as const) {
     await using server = await startInThisThread({ port: false, dir, appendfsync });
     const { db } = server;
-    const [journal] = server['worker'].durability.journals;
+    const [journal] = server['worker']!.durability.journals;
     await getOften(db, 'none');
     for (const key of KEYS.slice(0, 20)) {
       // The write runs at once, but is stored only at the end of the event loop's turn.

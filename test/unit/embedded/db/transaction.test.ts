@@ -15,7 +15,7 @@ const INVALID_STATE = withCode('SKEIN_INVALID_STATE');
 const INVALID_ARGUMENT = withCode('SKEIN_INVALID_ARGUMENT');
 
 function runnerOf(server: Awaited<ReturnType<typeof startInThisThread>>): LocalRunner {
-  return new LocalRunner(server['worker'], server['acceptor'], server['embeddedHost']);
+  return new LocalRunner(server['worker']!, server['acceptor']!, server['embeddedHost']);
 }
 
 /** Each gives a server, and another synchronous client of it. */
