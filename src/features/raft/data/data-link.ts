@@ -238,8 +238,9 @@ class LinkedRegion implements RegionData {
     if (status.isGroupFull !== this.isGroupFull) this.ask({ kind: 'space', isGroupFull: status.isGroupFull }, () => {});
     this.isGroupFull = status.isGroupFull;
     if (!isDescribed) {
-      this.description = { role, disk, members, failure, repairs };
-      words.description.write({ ...this.description, members: withoutUsers(members) });
+      const description = { role, disk, members, failure, repairs };
+      // If the system refuses the memory, the next status tries again.
+      if (words.description.write({ ...description, members: withoutUsers(members) })) this.description = description;
     }
     words.store(link.openingRegions === 0 ? status : this.withOldFreshness(status));
     if (!isDescribed || hasNewLeader) link.wakeWorkers();
