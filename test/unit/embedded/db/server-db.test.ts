@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
-import { createServer } from '../../../../src/embedded/embedded-server.ts';
+import { createServer, startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions, SkeinServer } from '../../../../src/embedded/program-api.ts';
 import type { SharedClock } from '../../../../src/embedded/shared-clock.ts';
 import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
@@ -380,7 +380,9 @@ describe('without a turn of the event loop', () => {
 
 describe('what has to wait', () => {
   test('appendfsync always: a synchronous write is refused before it runs, and a read shows only what is durable', async () => {
-    const server = await start({ port: false, dir: directory(), appendonly: true, appendfsync: 'always' });
+    // With a journal, createServer would hide the worker behind a handle.
+    const server = await startInThisThread({ port: false, dir: directory(), appendonly: true, appendfsync: 'always' });
+    servers.push(server);
     const { db } = server;
     for (const call of [() => db.set('k', 1), () => db.eval('return 1'), () => db.multi().set('k', 1).exec()])
       expect(call).toThrow(
