@@ -92,8 +92,9 @@ test(`${TERMINATIONS} terminations in the middle of calls`, async () => {
   expect(await db.async.call('DEBUG', 'CHECK')).toBe('OK');
   expect(db.call('CLIENT', 'LIST')).not.toContain('name=thread-');
   const { shared } = server['running'].start;
-  await server.close();
+  // This comes before `close`, which gives the pages back to the system.
   for (const { arena } of shared.shards) checkMemory(arena);
+  await server.close();
 
   const restarted = (await start(options)).db;
   const counts = acknowledged.map((_, number) => Number(restarted.get(`counter ${number}`)));
