@@ -1,5 +1,5 @@
 /**
- * Brings one request at a time to whoever owns the directory, and gets its replies.
+ * Brings one request at a time to the current owner of the directory, and gets its replies.
  *
  *   send it under CLIENT ONCE n ──► the owner is gone ──► ask the next one: an empty transaction with the same n
  *                                                           │ it runs: the request has not, and is sent anew

@@ -44,7 +44,7 @@ export interface FoundDoor {
 
 /** The door of one place. Its addresses are valid until `close`. The methods throw system errors. */
 export class DoorPath {
-  /** By this the listener of `listen` shows that it is the owner. */
+  /** The listener of `listen` sends this secret to show that it is the owner. */
   readonly secret = randomHex(16);
   private readonly dir: string;
   private readonly file: string;

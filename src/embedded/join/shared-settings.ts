@@ -1,6 +1,6 @@
 /**
  * The settings of a server that several openers share. No option is ignored: an opener is refused if it names a setting
- * that has another value, and whoever takes over inherits all that the last owner has named.
+ * that has another value, and the next owner inherits all that the last owner has named.
  */
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';

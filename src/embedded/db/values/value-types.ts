@@ -55,7 +55,7 @@ export interface Place<S = string> {
   coordinates?: Coordinates;
 }
 
-/** Of fields with the same name, `message` has the last. */
+/** If fields have the same name, `message` has the last. */
 export interface StreamEntry<S = string> {
   id: S;
   message: Record<string, S>;
