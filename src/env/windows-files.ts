@@ -50,7 +50,7 @@ export async function renameInPool(from: string, to: string): Promise<void> {
  * Replaces the file `to` after a rename has failed with `error`. Throws that, unless a reader can be the cause. An open
  * file can still be moved away, if its reader allows it, as Node.js and the copy functions of Windows do.
  *
- * For a moment there is no file `to`. So whoever loads it calls `completeReplacement` first.
+ * For a moment there is no file `to`. So its reader calls `completeReplacement` first.
  */
 export function replaceOpenFile(error: unknown, from: string, to: string): void {
   if (!isHeldOpen(error) || statOf(to)?.isFile() !== true) throw error;

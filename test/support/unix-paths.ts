@@ -1,4 +1,4 @@
-/** For tests that make up absolute paths such as `/work`, to which Windows adds a drive. */
+/** Some tests make up absolute paths such as `/work`, to which Windows adds a drive. */
 
 /** Returns `text` with each absolute path of Windows in it written as on Unix, without its drive. */
 export function withUnixPaths(text: string): string {

@@ -109,7 +109,7 @@ const MIN_BUFFER_BYTES = 16 * 1024;
  */
 const MAX_COUNTED_BYTES = 512 * 1024;
 
-/** A write takes a microsecond. After so many attempts the writer must have died. */
+/** A write takes a microsecond. After this number of attempts the writer is dead. */
 const READ_ATTEMPTS = 100_000;
 
 /** CLIENT LIST shows them as letters. */

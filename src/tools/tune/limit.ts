@@ -42,7 +42,7 @@ const HOT_SHARE = 0.75;
 const HOT_BUSY = 0.5;
 /** With fewer writes, most commands share the latch of a hot shard, so only lost time shows that it is a limit. */
 const HOT_WRITES = 0.25;
-/** With less than this idle the machine is full, whoever fills it. */
+/** The machine is full if fewer cores than this are idle. */
 const FULL_MACHINE_CORES = 0.1;
 
 const PIPELINES = 'Send pipelines: they share the system calls, which cost more than the commands.';
