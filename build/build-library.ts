@@ -109,6 +109,8 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
     resolveId: (id) => (/[\\/]new-thread\.ts$/.test(id) ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
     load(id) {
       if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('re2js');";
+      if (id.endsWith('load-cbor.ts'))
+        return "import { Tokenizer } from 'cborg'; export const loadCbor = () => ({ Tokenizer });";
       return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
     },
   };

@@ -1,5 +1,6 @@
 /** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
 
+import { isModuleSetting } from './module-lines.ts';
 import { isRemovedSetting } from './removed-settings.ts';
 import type { Setting } from './setting.ts';
 import { missingFeatureOf, valueWords } from './setting.ts';
@@ -175,7 +176,7 @@ function findSettings(
   const allowed = store.text('enable-protected-configs');
   const guardOpen = allowed === 'yes' || (allowed === 'local' && context.localClient);
   for (const [given, value] of pairs) {
-    if (isRemovedSetting(given)) continue;
+    if (isIgnoredName(given)) continue;
     const setting = configurable(given);
     if (setting === undefined) return `ERR Unknown option or number of arguments for CONFIG SET - '${given}'`;
     if (setting.atStart) return failed(given, "can't set immutable config");
@@ -228,6 +229,11 @@ export function opensSockets(name: string): boolean {
 /** Returns true if the effect of this setting only checks its value, so that it need not wait for the end of EXEC. */
 export function isOnlyChecked(name: string): boolean {
   return settingByName(name)?.isOnlyChecked === true;
+}
+
+/** Returns true for the name of a setting that CONFIG SET accepts with any value, although it does not exist here. */
+export function isIgnoredName(name: string): boolean {
+  return isRemovedSetting(name) || (isModuleSetting(name) && settingByName(name) === undefined);
 }
 
 /** Returns true if nothing reads this setting, so that a change has no effect. */

@@ -146,7 +146,7 @@ export const OWN_SETTINGS = [
   yesNo(
     'skip-unknown-types',
     'no',
-    'Leave out keys of types that Skein does not have (modules, arrays, and vector sets in the format of Redis) when it loads files of Redis or follows a master, and list them in the log. Otherwise the first one stops the start or the replica.',
+    'Leave out keys of types that Skein does not have (arrays, and those of other modules) when it loads files of Redis or follows a master, and list them in the log. Otherwise the first one stops the start or the replica.',
     { implemented: true },
   ),
   size(

@@ -3,6 +3,7 @@
  * (`--name value …`). They form one text with continuous line numbers, and later lines win.
  */
 import { resolve } from 'node:path';
+import { ignoredPartsOfModule, isModuleSetting } from './module-lines.ts';
 import { nearestWord } from './nearest-word.ts';
 import { isRemovedSetting } from './removed-settings.ts';
 import { readSecretFiles } from './secret-files.ts';
@@ -30,7 +31,7 @@ export interface LoadedSettings {
   values: Map<SettingName, SettingValue>;
   /** Absolute path of the configuration file, or ''. */
   configFile: string;
-  /** Settings with a changed value that this version ignores, and those that only earlier versions had. */
+  /** What this version ignores: settings with a changed value, those of earlier versions, and lines about modules. */
   withoutEffect: string[];
   /** The settings that a line names, even with their default value. */
   mentioned: ReadonlySet<SettingName>;
@@ -150,7 +151,7 @@ class Start {
   readonly #values = new Map<SettingName, SettingValue>();
   readonly #mentioned = new Set<SettingName>();
   readonly #locations = new Map<SettingName, string[]>();
-  readonly #removed = new Set<string>();
+  readonly #ignored = new Set<string>();
   /** The reports of all lines that are refused, so that one attempt shows everything that is to be changed. */
   readonly #errors: string[] = [];
   #depth = 0;
@@ -211,18 +212,24 @@ class Start {
       this.#mentioned.add(setting.name);
       return null;
     }
-    if (isRemovedSetting(name)) {
-      this.#removed.add(name);
+    if (isRemovedSetting(name) || (isModuleSetting(name) && rest.length > 0)) {
+      this.#ignored.add(name);
       return null;
     }
     if (WITHDRAWN.includes(name) && rest.length === 1) return null;
     if (name === 'include' && rest.length === 1) return this.#include(rest[0], location);
-    if (name === 'loadmodule' && rest.length >= 1)
-      return `Can't load module from ${rest[0]}: native modules are not supported`;
+    if (name === 'loadmodule' && rest.length >= 1) return this.#loadModule(rest);
     if (name.includes('.'))
       return 'Module Configuration detected without loadmodule directive or no ApplyConfig call: aborting';
     if (name === 'sentinel') return 'sentinel directive while not in sentinel mode';
     return `Bad directive or wrong number of arguments${suggestion(name)}`;
+  }
+
+  #loadModule(words: string[]): string | null {
+    const parts = ignoredPartsOfModule(words);
+    if (parts === null) return `Can't load module from ${words[0]}: native modules are not supported`;
+    for (const part of parts) this.#ignored.add(fromByteString(part));
+    return null;
   }
 
   #context(name: SettingName): ParseContext {
@@ -280,7 +287,7 @@ class Start {
         this.#mentioned.has(setting.name) &&
         this.#values.get(setting.name) !== setting.defaultValue,
     ).map((setting): string => setting.name);
-    withoutEffect.push(...this.#removed);
+    withoutEffect.push(...this.#ignored);
     return { values: this.#values, configFile, withoutEffect, mentioned: this.#mentioned, locations: this.#locations };
   }
 }

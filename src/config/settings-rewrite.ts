@@ -3,6 +3,7 @@
  * and order stay. Each setting keeps its lines, with the current value. Changed settings without a line get one at the
  * end. Surplus lines (repeated settings, shorter lists, settings of earlier versions) are removed.
  */
+import { isModuleSetting } from './module-lines.ts';
 import { isRemovedSetting } from './removed-settings.ts';
 import type { Setting } from './setting.ts';
 import type { SettingValues } from './settings-store.ts';
@@ -42,7 +43,8 @@ function readLine(line: string, lines: string[], linesBySetting: LinesBySetting)
   if (isRemovedSetting(name)) return;
   const setting = settingByName(name);
   if (setting === undefined || setting.keepsLines) {
-    lines.push(setting !== undefined || name === 'include' ? line : `# ??? ${line}`);
+    const isKnown = setting !== undefined || name === 'include' || name === 'loadmodule' || isModuleSetting(name);
+    lines.push(isKnown ? line : `# ??? ${line}`);
     return;
   }
   const known = linesBySetting.get(setting.name);

@@ -32,7 +32,7 @@ export interface ServerSettings {
   'changed-redis-files'?: 'refuse' | 'load';
   /** File whose only line is the value of requirepass. It is read at the start. Default: none. */
   'requirepass-file'?: string;
-  /** Leave out keys of types that Skein does not have (modules, arrays, and vector sets in the format of Redis) when it loads files of Redis or follows a master, and list them in the log. Otherwise the first one stops the start or the replica. Default: no. */
+  /** Leave out keys of types that Skein does not have (arrays, and those of other modules) when it loads files of Redis or follows a master, and list them in the log. Otherwise the first one stops the start or the replica. Default: no. */
   'skip-unknown-types'?: boolean | 'yes' | 'no';
   /** Memory for old versions of data that changes while a snapshot is written. While it is full, writes wait. CLIENT SNAPSHOT may use as much again; beyond it the oldest snapshot ends. 0 = 30% of the data, at least 64mb or, if that is less, 30% of maxmemory, and never under 16mb. Default: 0. */
   'snapshot-memory'?: number | string;

@@ -1,7 +1,4 @@
-/**
- * The arrays and vector sets of Redis 8.8 stop a start and a replica, or with skip-unknown-types are left out and
- * listed.
- */
+/** The arrays of Redis 8.8 stop a start and a replica, or with skip-unknown-types are left out and listed. */
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -23,10 +20,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
   let client: RespClient;
   afterAll(() => servers.removeAll());
 
-  const inSnapshot = [
-    '"array" in database 0, of the unknown type array',
-    '"vectors" in database 0, of the unknown type vectorset',
-  ];
+  const inSnapshot = ['"array" in database 0, of the unknown type array'];
 
   beforeAll(async () => {
     redis = await servers.start({ command: REDIS!, options: { appendfsync: 'always' } });
@@ -51,7 +45,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     const start = { command: SKEIN, directory, options: { appendonly: 'yes', workers: 2 } };
     const refused = servers.add(await ServerProcess.spawn(start));
     expect((await refused.exit()).code).toBe(1);
-    expect(refused.log()).toMatch(/\(key '(array|vectors)'\).*skip-unknown-types yes/);
+    expect(refused.log()).toMatch(/\(key 'array'\).*skip-unknown-types yes/);
 
     const server = await servers.start({ ...start, skeinOptions: SKIPS });
     const inRecords = [
@@ -60,7 +54,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     ];
     expect(leftOut(server)).toEqual([...inSnapshot, ...inRecords].sort());
     const info = await (await server.connect()).must('INFO', 'keyspace');
-    expect(info).toContain('db0:keys=51,expires=0');
+    expect(info).toContain('db0:keys=52,expires=0');
   });
 
   test('in the snapshot and the stream of a master', async () => {

@@ -39,9 +39,9 @@ const REMAINING: readonly Remaining[] = [
   },
   {
     why: 'Texts for operators, which name the setting or the tool that they need.',
-    text: /cluster-(ports|enabled)|skein migrate|'migrate', 'export'|migrate and export|vector sets in the format/g,
+    text: /cluster-(ports|enabled)|skein migrate|'migrate', 'export'|migrate and export/g,
     files: /^(settings-own|settings-parser|tcp-listeners|redis-records)\./,
-    max: 8,
+    max: 7,
   },
   {
     why: 'Redis Cluster defines hash slots, the forms in which they are shown, and what its clients expect of any server.',

@@ -108,6 +108,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (build === null && !ks.reserve((end - start) * 2)) return reply.error(ERR.OOM);
   const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
   const value = build?.value ?? new RdbValueReader(ks);
+  value.spend = (work) => ctx.budget.spend(work);
   const outcome = build?.take() ?? value.read(payloadType(args.buf, start, end), reader);
   if (outcome === READ.outOfMemory) return reply.error(ERR.OOM);
   if (outcome !== READ.ok || reader.pos !== reader.end) {

@@ -1,11 +1,11 @@
 /** CONFIG. */
-import { isRemovedSetting } from '../../config/removed-settings.ts';
 import {
   asksAcceptor,
   configGet,
   configSet,
   failed,
   hasNoEffect,
+  isIgnoredName,
   isOnlyChecked,
   opensSockets,
   settingsConflict,
@@ -73,7 +73,7 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
     },
   });
   if (error !== null) return reply.error(error);
-  given.filter(isRemovedSetting).forEach(logNoEffect);
+  given.filter(isIgnoredName).forEach(logNoEffect);
   if (keeper !== undefined) {
     // The keeper gets an unchanged value, too: another server may have changed the password since.
     const rules = passwordRules(pairs[given.indexOf('requirepass')][1]);

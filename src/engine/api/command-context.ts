@@ -116,6 +116,11 @@ export class CommandContext implements RecordingOperation {
    * have expired.
    */
   obeysUpstream = false;
+  /**
+   * The major version of the Redis that first ran the record, for commands whose result depends on it. It is 0 for
+   * records of Skein and Valkey, if the version is not known, and for commands of clients.
+   */
+  redisVersion = 0;
   /** The start of the replay, in unix ms. It is the access time of everything that the records use. */
   loadedMs = 0;
   /** The running command may change something. */

@@ -9,6 +9,7 @@ import { NameTable } from './spec/name-table.ts';
 import { FLAG } from './spec/spec.ts';
 
 const REMEMBERED_NAME_BYTES = 16;
+const MAX_RECORDED_NAME_BYTES = 64;
 
 /** A command or subcommand with its handlers, as the dispatcher runs it. */
 export class Command extends CommandInfo {
@@ -157,6 +158,14 @@ export class CommandTable implements CommandDirectory {
   lookupOwn(args: Args): Command | null {
     if (this.names === this.ownNames) return this.lookup(args);
     return this.ownNames.find(args.buf, args.starts[0], args.ends[0])?.withSubcommand(args) ?? null;
+  }
+
+  /** Works like `lookupOwn` for the records of another server, which has further names (CommandSpec.recordedAs). */
+  lookupForeign(args: Args): Command | null {
+    const command = this.lookupOwn(args);
+    if (command !== null) return command;
+    const name = args.textPrefix(0, MAX_RECORDED_NAME_BYTES).toLowerCase();
+    return this.byId.find(({ spec }) => spec.recordedAs?.includes(name)) ?? null;
   }
 
   private remember(command: Command, buf: Buffer, start: number, length: number): void {

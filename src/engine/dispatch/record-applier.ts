@@ -43,16 +43,18 @@ export const ATTEMPTS_BEFORE_PRIORITY = 8;
 export class RecordApplier {
   private readonly executor: Executor;
   private readonly source: RecordSource;
+  private readonly redisVersion: number;
   /** The limit for clients, while a turn has lifted it. */
   private clientBulkBytes = 0;
 
   /**
    * With a stored source, `executor` applies records from now on. Otherwise it does so between `beginTurn` and
-   * `endTurn`.
+   * `endTurn`. `redisVersion` is that of CommandContext.
    */
-  constructor(executor: Executor, source: RecordSource) {
+  constructor(executor: Executor, source: RecordSource, redisVersion = 0) {
     this.executor = executor;
     this.source = source;
+    this.redisVersion = redisVersion;
     if (source.isStored) this.beginTurn();
   }
 
@@ -60,6 +62,7 @@ export class RecordApplier {
     const { ctx } = this.executor;
     ctx.replaysRecords = this.source.isStored;
     ctx.obeysUpstream = this.source.isFollowed;
+    ctx.redisVersion = this.redisVersion;
     this.clientBulkBytes = ctx.maxBulkBytes;
     // The limit may have been higher where the record was written.
     ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -69,6 +72,7 @@ export class RecordApplier {
   endTurn(): void {
     const { ctx, batch } = this.executor;
     ctx.obeysUpstream = false;
+    ctx.redisVersion = 0;
     ctx.maxBulkBytes = this.clientBulkBytes;
     batch.clear();
   }

@@ -1,10 +1,11 @@
 /** The modules of Redis whose commands features provide. Clients look for them in MODULE LIST, HELLO and INFO. */
 
+import { addModuleLines, type ModuleLines } from '../../config/module-lines.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoSource } from './info-source.ts';
 
-export interface RedisModule {
+export interface RedisModule extends ModuleLines {
   readonly name: string;
   /** The version whose commands it has: 20800 stands for 2.8.0. */
   readonly version: number;
@@ -18,6 +19,7 @@ export const MODULES: readonly RedisModule[] = modules;
 /** Registers a module for this thread. That adds none of its commands. */
 export function addModule(module: RedisModule): void {
   modules.push(module);
+  addModuleLines(module);
 }
 
 function shownModules({ placement }: InfoSource): RedisModule[] {

@@ -5,7 +5,13 @@ import { BLOOM_TYPE } from './bloom-type.ts';
 
 export const BLOOM_FILTERS: Feature = {
   isOn: () => true,
-  module: { name: 'bf', version: 20600 },
+  module: {
+    name: 'bf',
+    version: 20600,
+    file: /^(redis|re|libvalkey_)bloom\./,
+    settings: /^(bf|cf)[-.]/,
+    lacks: 'Cuckoo filters, Count-min sketches, Top-K and t-digests',
+  },
   types: [BLOOM_TYPE],
   aclCategories: ['bloom'],
   commands: BLOOM_COMMANDS,

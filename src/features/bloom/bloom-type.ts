@@ -3,21 +3,26 @@
  * because its bits mean nothing with the hash of another server:
  *
  *   | module id | capacity | expansion | hashes | items | for each page that has a block, in order: its number, its bytes | end mark |
+ *
+ * A filter with layers of Redis has version 2 of that form. Behind the items it has their number, and the capacity,
+ * hashes and bytes of each.
  */
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { moduleReaders, writeNumberPart } from '../../storage/keyspace/rdb/module-values.ts';
+import { moduleReaders, readNumberPart, writeNumberPart } from '../../storage/keyspace/rdb/module-values.ts';
 import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
-import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import type { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
-import { extentFor, MAX_EXPANSION, MAX_HASHES } from './filter-shape.ts';
-import { emptyBytes, Filters, filtersOf, pageCount, pageLength, ROOT, TYPE_BLOOM } from './filters.ts';
+import { extentFor, MAX_EXPANSION, MAX_HASHES, MAX_LAYERS, type RedisLayer } from './filter-shape.ts';
+import { emptyBytes, Filters, filtersOf, LAYER_WORDS, pageCount, pageLength, ROOT, TYPE_BLOOM } from './filters.ts';
+import { areWithinLimits, check, REDIS_FILTER_ID, readRedisFilter } from './redis-filters.ts';
 
 const MODULE_ID = moduleId('SkeinBlom', 1);
+const ID_WITH_REDIS_LAYERS = moduleId('SkeinBlom', 2);
 const SAVED_WORDS = [ROOT.capacity, ROOT.expansion, ROOT.hashes, ROOT.items];
 /** A page is as long as this many elements of other types. */
 const ELEMENTS_PER_PAGE = 16;
@@ -27,7 +32,10 @@ export const BLOOM_TYPE: DataType = {
   name: 'MBbloom--',
   open: (arena) => new Filters(arena),
   writer: filterWriter,
-  ...moduleReaders(MODULE_ID, readFilter),
+  ...moduleReaders(MODULE_ID, readFilter, [
+    [ID_WITH_REDIS_LAYERS, (from, sink) => readFilter(from, sink, true)],
+    [REDIS_FILTER_ID, readRedisFilter],
+  ]),
   copy: () => 'whole',
   digest: (digest, ks, h) => digestFilter(digest, ks, ks.structure(h)),
   defragment: (ks, root, _encoding, mover) => filtersOf(ks).defragment(root, mover),
@@ -43,8 +51,11 @@ function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   return {
     rdbType: () => RDB_TYPE.moduleValue,
     begin(root) {
-      out.bigLength(MODULE_ID);
+      const [redisLayers, table] = [word(root, ROOT.redisLayers), word(root, ROOT.table)];
+      out.bigLength(redisLayers === 0 ? MODULE_ID : ID_WITH_REDIS_LAYERS);
       for (const index of SAVED_WORDS) writeNumberPart(out, word(root, index) >>> 0);
+      if (redisLayers > 0) writeNumberPart(out, redisLayers);
+      for (let i = 0; i < redisLayers * LAYER_WORDS; i++) writeNumberPart(out, word(table, i) >>> 0);
       [directory, bytes, page] = [word(root, ROOT.directory), word(root, ROOT.bytes), 0];
       return true;
     },
@@ -65,18 +76,21 @@ function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   };
 }
 
-function check(isValid: boolean, what: string): void {
-  if (!isValid) throw new DamagedRdbError(`a Bloom filter has ${what}`);
+function readRedisLayers(from: RdbReader): RedisLayer[] {
+  const length = readNumberPart(from);
+  check(length > 0 && length <= MAX_LAYERS, 'invalid sizes');
+  const number = (): number => readNumberPart(from);
+  const layers = Array.from({ length }, () => ({ capacity: number(), hashes: number(), bytes: number() }));
+  check(areWithinLimits(layers), 'sizes beyond the limits');
+  return layers;
 }
 
 /** Yields after each page. */
-function* readFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
-  const [capacity, expansion, hashes, items] = SAVED_WORDS.map(() => {
-    check(from.length() === MODULE_PART.unsigned, 'no sizes');
-    return from.length();
-  });
+function* readFilter(from: RdbReader, sink: ValueSink, hasRedisLayers = false): Generator<void, void> {
+  const [capacity, expansion, hashes, items] = SAVED_WORDS.map(() => readNumberPart(from));
   check(capacity > 0 && expansion <= MAX_EXPANSION && hashes > 0 && hashes <= MAX_HASHES, 'invalid sizes');
-  const shape = { capacity, expansion, hashes };
+  check(capacity < 2 ** 32, 'sizes beyond the limits');
+  const shape = { capacity, expansion, hashes, ...(hasRedisLayers && { redisLayers: readRedisLayers(from) }) };
   const extent = extentFor(shape, items);
   check(extent.layers > 0 && items <= extent.capacity, 'sizes beyond the limits');
   const filters = filtersOf(sink.ks);
@@ -101,6 +115,7 @@ function digestFilter(digest: Buffer, ks: Keyspace, root: number): void {
   const filters = filtersOf(ks);
   const bytes = filters.word(root, ROOT.bytes);
   mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => filters.word(root, index)).join(' ')));
+  for (const layer of filters.shape(root).redisLayers ?? []) mixInto(digest, Buffer.from(JSON.stringify(layer)));
   for (let page = 0; page < pageCount(bytes); page++) {
     const block = filters.page(root, page);
     if (block === 0) continue;

@@ -7,7 +7,7 @@
  */
 
 /** The bits of all layers of a filter take at most this many bytes, so the index of a bit is below 2^32. */
-const MAX_FILTER_BYTES = 2 ** 29;
+export const MAX_FILTER_BYTES = 2 ** 29;
 /** A look-up visits every layer, so this bounds its time. */
 export const MAX_LAYERS = 256;
 export const MAX_EXPANSION = 32_768;
@@ -15,8 +15,17 @@ export const MAX_EXPANSION = 32_768;
 export const MAX_HASHES = 64;
 const BYTES_STEP = 16;
 
+/** A layer that Redis has made. It keeps its size and Redis's hash. */
+export interface RedisLayer {
+  readonly capacity: number;
+  readonly hashes: number;
+  readonly bytes: number;
+}
+
 /** What never changes in a filter. */
 export interface Shape {
+  /** A filter that was loaded from Redis begins with these. The other members describe the layers behind them. */
+  readonly redisLayers?: readonly RedisLayer[];
   /** The number of items that the first layer takes. */
   readonly capacity: number;
   /** Each layer takes this many times the items of the one before it. With 0 there is only one layer. */
@@ -50,13 +59,19 @@ export interface Extent {
 
 /**
  * Returns the fewest layers that take `items`, or all that fit the limits. These are none if the first layer is too
- * large.
+ * large. Those of Redis always count.
  */
 export function extentFor(shape: Shape, items: number): Extent {
-  const maxLayers = shape.expansion === 0 ? 1 : MAX_LAYERS;
   let [layers, capacity, bytes] = [0, 0, 0];
+  for (const layer of shape.redisLayers ?? []) {
+    layers++;
+    capacity += layer.capacity;
+    bytes += layer.bytes;
+  }
+  const firstOwn = layers;
+  const maxLayers = shape.expansion === 0 ? 1 : MAX_LAYERS;
   for (let next = shape.capacity; layers < maxLayers && (layers === 0 || capacity < items); next *= shape.expansion) {
-    const more = layerBytes(next, shape.hashes + layers);
+    const more = layerBytes(next, shape.hashes + layers - firstOwn);
     if (bytes + more > MAX_FILTER_BYTES) break;
     layers++;
     capacity += next;

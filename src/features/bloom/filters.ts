@@ -3,10 +3,11 @@
  *
  *   root        the words of ROOT
  *   directory   the handle of each page, or 0 while none of its bits is set
+ *   table       capacity, hashes and bytes of each layer of Redis, if the filter has such layers
  *   page        PAGE_BYTES of bits; the last one may be shorter
  *
- * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these four numbers and the
- * bits are the whole state.
+ * Invariant: the layers are those that `extentFor` gives for the shape and the items. So these and the bits are the
+ * whole state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -14,12 +15,21 @@ import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts'
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
-import { type Extent, extentFor, layerBytes, MAX_HASHES, MAX_LAYERS, type Shape } from './filter-shape.ts';
+import {
+  type Extent,
+  extentFor,
+  layerBytes,
+  MAX_HASHES,
+  MAX_LAYERS,
+  type RedisLayer,
+  type Shape,
+} from './filter-shape.ts';
+import { hashAsRedis, redisBitOf } from './redis-hash.ts';
 
 /** The number of the type in the entry of a key. */
 export const TYPE_BLOOM = 9;
 /** A snapshot copies a whole block at its first change, so the blocks are short. */
-const PAGE_BYTES = 16 * 1024;
+export const PAGE_BYTES = 16 * 1024;
 /** `bytes` is the length of the row of bits, and `pageBytes` the part of it that has pages. */
 export const ROOT = {
   capacity: 0,
@@ -31,7 +41,12 @@ export const ROOT = {
   bytes: 6,
   pageBytes: 7,
   directory: 8,
+  redisLayers: 9,
+  table: 10,
 } as const;
+/** The words of a layer in the table. */
+export const LAYER = { capacity: 0, hashes: 1, bytes: 2 } as const;
+export const LAYER_WORDS = 3;
 const ROOT_BYTES = 48;
 
 /** The results of `add`. */
@@ -70,8 +85,8 @@ export function pageLength(bytes: number, page: number): number {
 }
 
 /** Returns the bytes that `create` allocates. */
-export function emptyBytes({ bytes }: Extent): number {
-  return ROOT_BYTES + 4 * pageCount(bytes);
+export function emptyBytes({ bytes, layers }: Extent): number {
+  return ROOT_BYTES + 4 * (pageCount(bytes) + layers * LAYER_WORDS);
 }
 
 /** Returns the one object for all Bloom filters of this keyspace's shard. */
@@ -103,7 +118,15 @@ export class Filters implements ValueKind {
 
   shape(root: number): Shape {
     const [capacity, expansion] = [this.word(root, ROOT.capacity), this.word(root, ROOT.expansion)];
-    return { capacity, expansion, hashes: this.word(root, ROOT.hashes) };
+    const shape = { capacity, expansion, hashes: this.word(root, ROOT.hashes) };
+    const length = this.word(root, ROOT.redisLayers);
+    if (length === 0) return shape;
+    return { ...shape, redisLayers: Array.from({ length }, (_, layer) => this.redisLayer(root, layer)) };
+  }
+
+  private redisLayer(root: number, layer: number): RedisLayer {
+    const word = (index: number): number => this.word(this.handle(root, ROOT.table), layer * LAYER_WORDS + index);
+    return { capacity: word(LAYER.capacity), hashes: word(LAYER.hashes), bytes: word(LAYER.bytes) };
   }
 
   /** Returns the root of a filter without bits, which has the layers for `items`. */
@@ -116,7 +139,19 @@ export class Filters implements ValueKind {
     this.setWord(root, ROOT.items, items);
     this.setWord(root, ROOT.directory, this.arena.allocateZeroed(4 * pageCount(extent.bytes)));
     this.setExtent(root, extent);
+    if (shape.redisLayers !== undefined) this.createTable(root, shape.redisLayers);
     return root;
+  }
+
+  private createTable(root: number, layers: readonly RedisLayer[]): void {
+    const table = this.arena.allocateZeroed(4 * LAYER_WORDS * layers.length);
+    this.setWord(root, ROOT.redisLayers, layers.length);
+    this.setWord(root, ROOT.table, table);
+    for (const [i, { capacity, hashes, bytes }] of layers.entries()) {
+      this.setWord(table, i * LAYER_WORDS + LAYER.capacity, capacity);
+      this.setWord(table, i * LAYER_WORDS + LAYER.hashes, hashes);
+      this.setWord(table, i * LAYER_WORDS + LAYER.bytes, bytes);
+    }
   }
 
   private setExtent(root: number, { layers, capacity, bytes }: Extent): void {
@@ -143,11 +178,23 @@ export class Filters implements ValueKind {
 
   /** Returns true if the item buf[start, end) was added, or by chance seems so. */
   has(root: number, buf: Buffer, start: number, end: number): boolean {
-    hasher.hash(buf, start, end);
     const directory = this.handle(root, ROOT.directory);
-    const layers = this.word(root, ROOT.layers);
+    const table = this.handle(root, ROOT.table);
+    const redisLayers = this.word(root, ROOT.redisLayers);
+    let first = 0;
+    if (redisLayers > 0) hashAsRedis(buf, start, end);
+    for (let at = 0; at < redisLayers * LAYER_WORDS; at += LAYER_WORDS) {
+      const hashes = this.word(table, at + LAYER.hashes);
+      const bits = 8 * this.word(table, at + LAYER.bytes);
+      let i = 0;
+      while (i < hashes && this.isSet(directory, first + redisBitOf(i, bits))) i++;
+      if (i === hashes) return true;
+      first += bits;
+    }
+    hasher.hash(buf, start, end);
+    const layers = this.word(root, ROOT.layers) - redisLayers;
     let capacity = this.word(root, ROOT.capacity);
-    for (let layer = 0, first = 0; layer < layers; layer++, capacity *= this.word(root, ROOT.expansion)) {
+    for (let layer = 0; layer < layers; layer++, capacity *= this.word(root, ROOT.expansion)) {
       const hashes = this.word(root, ROOT.hashes) + layer;
       const bits = 8 * layerBytes(capacity, hashes);
       let i = 0;
@@ -174,14 +221,26 @@ export class Filters implements ValueKind {
     const items = this.word(root, ROOT.items);
     if (items < this.word(root, ROOT.totalCapacity) || this.grow(root)) this.setWord(root, ROOT.items, items + 1);
     else if (!overfills) return ADD.full;
-    const layer = this.word(root, ROOT.layers) - 1;
+    const layer = this.word(root, ROOT.layers) - this.word(root, ROOT.redisLayers) - 1;
+    if (layer < 0) this.setInRedisLayer(root);
+    else this.setInOwnLayer(root, layer);
+    return ADD.added;
+  }
+
+  /** This and the next method set the bits of the item that `has` has hashed, in the last layer. */
+  private setInRedisLayer(root: number): void {
+    const { hashes, bytes } = this.redisLayer(root, this.word(root, ROOT.redisLayers) - 1);
+    const first = 8 * (this.word(root, ROOT.bytes) - bytes);
+    for (let i = 0; i < hashes; i++) this.set(root, first + redisBitOf(i, 8 * bytes));
+  }
+
+  private setInOwnLayer(root: number, layer: number): void {
     let capacity = this.word(root, ROOT.capacity);
     for (let i = 0; i < layer; i++) capacity *= this.word(root, ROOT.expansion);
     const hashes = this.word(root, ROOT.hashes) + layer;
     const bits = 8 * layerBytes(capacity, hashes);
     const first = 8 * this.word(root, ROOT.bytes) - bits;
     for (let i = 0; i < hashes; i++) this.set(root, first + bitOf(layer * PROBES_PER_LAYER + i, bits));
-    return ADD.added;
   }
 
   private set(root: number, bit: number): void {
@@ -227,7 +286,8 @@ export class Filters implements ValueKind {
   growthBytes(root: number, shape: Shape, count: number): number {
     const stored = (index: number): number => (root === 0 ? 0 : this.word(root, index));
     const extent = extentFor(shape, stored(ROOT.items) + count);
-    const touchedBytes = count * (shape.hashes + extent.layers) * PAGE_BYTES;
+    const hashes = Math.max(shape.hashes + extent.layers, shape.redisLayers?.at(-1)?.hashes ?? 0);
+    const touchedBytes = count * hashes * PAGE_BYTES;
     const layerOverhead = (extent.layers - stored(ROOT.layers)) * (emptyBytes(extent) + PAGE_BYTES);
     return Math.min(touchedBytes, extent.bytes - stored(ROOT.pageBytes)) + layerOverhead;
   }
@@ -249,9 +309,9 @@ export class Filters implements ValueKind {
     const last = pageCount(bytes) - 1;
     const lastBlock = this.page(root, last);
     const rounding = lastBlock === 0 ? 0 : arena.blockBytes(lastBlock) - pageLength(bytes, last);
-    return (
-      ROOT_BYTES + arena.blockBytes(this.handle(root, ROOT.directory)) + this.word(root, ROOT.pageBytes) + rounding
-    );
+    const table = this.handle(root, ROOT.table);
+    const tables = arena.blockBytes(this.handle(root, ROOT.directory)) + (table === 0 ? 0 : arena.blockBytes(table));
+    return ROOT_BYTES + tables + this.word(root, ROOT.pageBytes) + rounding;
   }
 
   freeEffort(root: number): number {
@@ -269,12 +329,14 @@ export class Filters implements ValueKind {
       return true;
     }
     this.arena.release(this.handle(root, ROOT.directory));
+    if (this.handle(root, ROOT.table) !== 0) this.arena.release(this.handle(root, ROOT.table));
     this.arena.release(root);
     return false;
   }
 
-  /** Moves the directory and the pages. Returns true if the next step must continue. */
+  /** Moves the directory, the table and the pages. Returns true if the next step must continue. */
   defragment(root: number, mover: BlockMover): boolean {
+    mover.moveAt(root, ROOT.table);
     const directory = mover.moveAt(root, ROOT.directory);
     const pages = pageCount(this.word(root, ROOT.bytes));
     return mover.repeat((page) => {

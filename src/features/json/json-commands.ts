@@ -117,12 +117,13 @@ const READS = [
 ];
 
 const CONDITION = optional(oneOf('condition', token('NX'), token('XX')));
+const FLOATS = option('FPHA', oneOf('fpha', ...['FP16', 'BF16', 'FP32', 'FP64'].map((word) => token(word))));
 const TRIPLES = several(block('triplet', KEY, PATH, VALUE));
 const VALUES = several(VALUE);
 const NUMBER = [KEY, PATH, double('value')];
 
 const WRITES = [
-  grow('json.set', -4, jsonSet, 'Sets a document, or the values at a path.', [KEY, PATH, VALUE, CONDITION], {
+  grow('json.set', -4, jsonSet, 'Sets a document, or the values at a path.', [KEY, PATH, VALUE, CONDITION, FLOATS], {
     isQuick: true,
     payloadArg: 3,
     payloadSource: (args) => new LongValue(args),

@@ -5,8 +5,9 @@ import { JSON_TYPE } from './json-type.ts';
 
 export const JSON_DOCUMENTS: Feature = {
   isOn: () => true,
-  module: { name: 'ReJSON', version: 20800 },
+  module: { name: 'ReJSON', version: 20800, file: /^(lib)?(re)?json\./, settings: /^(re)?json[-.]/ },
   types: [JSON_TYPE],
   aclCategories: ['json'],
   commands: JSON_COMMANDS,
+  missingCommands: [[/^json\.numpowby$/, 'Skein has JSON.NUMINCRBY and JSON.NUMMULTBY']],
 };

@@ -1,10 +1,10 @@
 /**
  * Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string,
- * the text.
+ * the text. In the form of Redis 8.8, which is only read, that string is CBOR.
  */
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
-import { moduleReaders } from '../../storage/keyspace/rdb/module-values.ts';
+import { moduleReaders, refuseModuleValue } from '../../storage/keyspace/rdb/module-values.ts';
 import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
@@ -17,12 +17,14 @@ import { checkDocumentBytes } from './store/change-plan.ts';
 import { Documents, documentsOf, ENCODING, TYPE_JSON } from './store/documents.ts';
 import { Packer } from './store/packing.ts';
 import { TextWalk } from './store/text-walk.ts';
+import { textOfCbor, UnknownTagError } from './text/cbor-text.ts';
 import { checkTextInSteps } from './text/check-text.ts';
 import { bytesOf, type Text } from './text/compact-text.ts';
-import { TextBuffer } from './text/text-buffer.ts';
+import { paidSteps, TextBuffer } from './text/text-buffer.ts';
 
 const NAME = 'ReJSON-RL';
 const MODULE_ID = moduleId(NAME, 3);
+const CBOR_MODULE_ID = moduleId(NAME, 4);
 /** A piece is as long as this many elements of other types. */
 const ELEMENTS_PER_PIECE = 8;
 
@@ -31,7 +33,7 @@ export const JSON_TYPE: DataType = {
   name: NAME,
   open: (arena, hasher) => new Documents(arena, hasher),
   writer: documentWriter,
-  ...moduleReaders(MODULE_ID, readDocument),
+  ...moduleReaders(MODULE_ID, readDocument, [[CBOR_MODULE_ID, (from, sink) => readDocument(from, sink, true)]]),
   copy: () => 'whole',
   digest(digest, ks, h) {
     const text = new TextBuffer(documentsOf(ks).documentBytes(ks.structure(h)));
@@ -70,7 +72,7 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   };
 }
 
-function* readDocument(from: RdbReader, sink: ValueSink): Generator<void, void> {
+function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Generator<void, void> {
   if (from.length() !== MODULE_PART.string) throw new DamagedRdbError('a JSON document has no text');
   let text: Text;
   try {
@@ -79,8 +81,12 @@ function* readDocument(from: RdbReader, sink: ValueSink): Generator<void, void> 
       checkDocumentBytes(bytes);
       return Buffer.allocUnsafeSlow(bytes);
     });
-    text = yield* checkTextInSteps({ buf: from.sBuf, start: from.sStart, end: from.sEnd }, sink.ks.hasher);
+    text = { buf: from.sBuf, start: from.sStart, end: from.sEnd };
+    if (isCbor) text = yield* paidSteps(textOfCbor(text, checkDocumentBytes), sink.spend);
+    checkDocumentBytes(text.end - text.start);
+    text = yield* checkTextInSteps(text, sink.ks.hasher);
   } catch (error) {
+    if (error instanceof UnknownTagError) refuseModuleValue(from, CBOR_MODULE_ID, error.message);
     throw error instanceof JsonError ? new DamagedRdbError(`a JSON document is not valid: ${error.message}`) : error;
   }
   yield* buildDocument(text, sink);

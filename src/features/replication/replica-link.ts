@@ -98,6 +98,7 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
       options.takesNewId ||= word === 'psync2';
       options.isSkein ||= word === 'skein';
       options.takesDialect ||= word === 'dialect';
+      options.takesOrigin ||= word === 'origin';
       // Redis names no version, but only since 8.0 it offers a second connection for the snapshot.
       if (word === 'rdb-channel-repl') options.dialect = 'redis-8';
       return null;

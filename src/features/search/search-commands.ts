@@ -31,6 +31,7 @@ import {
   ftDropindex,
   ftList,
 } from './definitions/define-indexes.ts';
+import { redisNamesOf } from './definitions/redis-records.ts';
 import { DEFAULT_TIMEOUT_MS, MAX_RESULTS, type QueryCommand, queryHandlers } from './search-call.ts';
 import { AGGREGATE_ARGUMENTS, CREATE_ARGUMENTS, FIELDS, INDEX, SEARCH_ARGUMENTS } from './search-syntax.ts';
 
@@ -58,6 +59,7 @@ function definer(
     run,
     reach: 'all',
     isWrapped: true,
+    recordedAs: redisNamesOf(name),
     runsOnClientThread: true,
     complexity: 'O(1); the keys are read in steps',
     ...details,

@@ -11,10 +11,17 @@ declare module '../../engine/stats/info-source.ts' {
 
 export const SEARCH: Feature = {
   isOn: () => true,
-  module: { name: 'search', version: 21000, needsAllKeys: true },
+  module: {
+    name: 'search',
+    version: 21000,
+    needsAllKeys: true,
+    file: /^(redi|lib)search\./,
+    settings: /^search[-.]/,
+  },
   aclCategories: ['search'],
   commands: SEARCH_COMMANDS,
   missingCommands: [
+    [/^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/, 'only the servers of Redis send this to each other'],
     [
       /^ft\.(drop|add|m?get|del|hybrid|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump)|sug(add|get|del|len))$/,
       'Skein does not have this part of search',

@@ -1,6 +1,7 @@
 /**
  * Vector sets as a DataType. Redis's format holds its graph and is not published, so in files and payloads a set is the
- * value of a module with a name of Skein's own. The rounded rows are made again when it is read.
+ * value of a module with a name of Skein's own. The rounded rows are made again when it is read. redis-sets.ts reads
+ * the format of Redis.
  *
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |
@@ -16,6 +17,7 @@ import { mixInto } from '../../storage/keyspace/value-digest.ts';
 import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { MAX_DIMENSIONS } from '../vectors/distances.ts';
+import { REDIS_SET_ID, readRedisSet } from './redis-sets.ts';
 import { decode, LINKS, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
 import {
   ATTRIBUTES_HEADER_BYTES,
@@ -40,7 +42,7 @@ export const VECTOR_SET_TYPE: DataType = {
   name: 'vectorset',
   open: (arena) => new VectorSets(arena),
   writer: setWriter,
-  ...moduleReaders(MODULE_ID, readSet),
+  ...moduleReaders(MODULE_ID, readSet, [[REDIS_SET_ID, readRedisSet]]),
   copy: () => 'whole',
   digest: (digest, ks, h) => digestSet(digest, vectorSetsOf(ks), ks.structure(h)),
   defragment: (ks, root, _encoding, mover) => vectorSetsOf(ks).defragment(root, mover),

@@ -203,6 +203,8 @@ export interface RecordsRequest {
   loadTruncated: boolean;
   /** True if a failing record stops the start (the setting propagation-error-behavior). */
   failureStops: boolean;
+  /** The major version of the Redis that wrote the RDB data before the records, or 0. */
+  redisVersion: number;
 }
 
 export interface RecordsLoaded {

@@ -15,6 +15,7 @@ const INPUT_MS = 2;
 const READ_OFFSET = 3;
 const SYNC_TOTAL = 4;
 const SYNC_READ = 5;
+const REDIS_VERSION = 6;
 
 export interface LinkStats {
   /** When the link was lost (0 if it was never up), and when the master last sent something, in monotonic ms. */
@@ -67,6 +68,15 @@ export class LinkState {
 
   set isDataDropped(isDropped: boolean) {
     Atomics.store(this.i32, DATA_DROPPED, Number(isDropped));
+  }
+
+  /** The major version of the Redis from which the stream stems, or 0. Set it before the link is connected. */
+  get redisVersion(): number {
+    return this.f64[REDIS_VERSION];
+  }
+
+  set redisVersion(version: number) {
+    this.f64[REDIS_VERSION] = version;
   }
 
   recordDown(nowMs: number): void {

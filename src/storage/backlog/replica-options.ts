@@ -15,6 +15,8 @@ export interface ReplicaOptions {
   isSkein: boolean;
   /** True if it understands the stream's dialect behind +FULLRESYNC and +CONTINUE (`capa dialect`). */
   takesDialect: boolean;
+  /** True if it also understands the version of Redis behind that (`capa origin`). */
+  takesOrigin: boolean;
   /** What a foreign replica has shown of its dialect. Redis before 8.0 shows nothing. */
   dialect: PeerDialectName | null;
   /** True if it wants the snapshot, but no stream: a backup (`rdb-only`). */
@@ -32,6 +34,7 @@ export function defaultReplicaOptions(): ReplicaOptions {
     takesNewId: false,
     isSkein: false,
     takesDialect: false,
+    takesOrigin: false,
     dialect: null,
     isRdbOnly: false,
     content: 'all',

@@ -26,10 +26,15 @@ export function addDataTypes(types: readonly DataType[]): void {
       throw new Error(`${name} cannot have the id ${id}`);
     const taken = rdbTypes.find((one) => one === RDB_TYPE.string || byRdbType.has(one));
     if (taken !== undefined) throw new Error(`${name} cannot have the RDB type ${taken}`);
-    if (type.moduleId !== undefined) byModuleId.set(type.moduleId, type);
+    for (const one of moduleIdsOf(type)) byModuleId.set(one, type);
     byId[id] = type;
     for (const one of rdbTypes) byRdbType.set(one, type);
   }
+}
+
+/** Returns the ids of all forms of a module's value that the type reads. */
+export function moduleIdsOf({ moduleId, otherModuleIds = [] }: DataType): bigint[] {
+  return moduleId === undefined ? [] : [moduleId, ...otherModuleIds];
 }
 
 const CORE_TYPES = [LIST_TYPE, SET_TYPE, SORTED_SET_TYPE, HASH_TYPE, STREAM_TYPE];

@@ -29,6 +29,8 @@ export interface DataType {
    * `skip`.
    */
   readonly moduleId?: bigint;
+  /** The ids of further forms that `read` and `skip` take, such as those of other servers. */
+  readonly otherModuleIds?: readonly bigint[];
   /** Creates the object that works on this type's values in one shard. */
   open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits): ValueKind;
   /**
@@ -78,6 +80,11 @@ export interface ValueSink extends Structure {
   readonly keepsForm: boolean;
   /** Makes sure that an element of `bytes` fits, or throws. */
   readonly reserve: (bytes: number) => void;
+  /**
+   * Counts work that is far more than reading the bytes, and throws if a client's command may not do it (rule "one
+   * budget"). Call it only before the first allocation.
+   */
+  readonly spend: (work: number) => void;
   /**
    * Notes where the value is now. It must be called before anything that can throw or yield, so that the value can be
    * freed.

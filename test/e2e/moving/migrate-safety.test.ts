@@ -74,7 +74,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
   });
 
   test('follows with a password and without unknown types, asks a terminal, and takes its settings back', async () => {
-    await atRedis.must('VADD', 'vectors', 'VALUES', 2, 1, 2, 'e');
+    await atRedis.must('ARSET', 'an array', 0, 'x');
     const args = ['migrate', '--from', asUser('mover'), ...WITHOUT_USERS];
     const terminal = new TerminalProgram(
       SKEIN.program,
@@ -82,7 +82,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
       {},
     );
     const shown = await terminal.shows('hand over now?');
-    expect(shown).toMatch(/Comparing \[#+\] 100%[\s\S]*Left out.*\n {2}"vectors" in database 0 \(vectorset\)/);
+    expect(shown).toMatch(/Comparing \[#+\] 100%[\s\S]*Left out.*\n {2}"an array" in database 0 \(array\)/);
     expect(shown).not.toContain('et-of-the');
     await atRedis.must('SET', 'late', 3);
     await terminal.type('y\n', 'Handed over');

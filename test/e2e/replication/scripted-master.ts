@@ -95,6 +95,8 @@ export class ScriptedLink {
 }
 
 export class ScriptedMaster {
+  /** If it is set, HELLO names a Redis of this version. */
+  version = '';
   private readonly server = net.createServer({ noDelay: true }, (socket) => this.serve(new ScriptedLink(socket)));
   private readonly waiting: ScriptedLink[] = [];
 
@@ -142,6 +144,8 @@ export class ScriptedMaster {
       this.waiting.push(link);
     } else if (words[0] === 'ACK')
       [link.acked, link.synced] = [Number(words[1]), words[2] === 'FACK' ? Number(words[3]) : -1];
+    else if (name === 'HELLO' && this.version !== '')
+      link.socket.write(frame(['server', 'redis', 'version', this.version]));
     else link.socket.write('+OK\r\n');
   }
 }

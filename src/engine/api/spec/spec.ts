@@ -195,6 +195,8 @@ export interface CommandFacts {
    * (wrapped-records.ts).
    */
   isWrapped?: true;
+  /** Further names, in lower case, under which other servers record it. Clients cannot use them. */
+  recordedAs?: readonly string[];
   /** It only removes and needs no memory: it runs even if the shard is full. */
   freesOnly?: true;
   /**

@@ -1,5 +1,6 @@
 /** The errors for a request that names no command, or has the wrong number of arguments. */
 import type { Args } from '../../../resp/args.ts';
+import { addAbsentCommands } from '../../acl/absent-commands.ts';
 import type { CommandInfo } from './command-info.ts';
 
 const QUOTED_BYTES = 128;
@@ -14,9 +15,13 @@ function quotable(args: Args, index: number, maxBytes: number): string {
 export type MissingCommands = readonly [names: RegExp, reason: string];
 const missingCommands: MissingCommands[] = [];
 
-/** Registers, for this thread, reasons that the error for an unknown command gives if its name matches. */
+/**
+ * Registers, for this thread, reasons that the error for an unknown command gives if its name matches. ACL rules may
+ * name such commands.
+ */
 export function addMissingCommands(missing: readonly MissingCommands[]): void {
   missingCommands.push(...missing);
+  addAbsentCommands(missing.map(([names]) => names));
 }
 
 /** Returns the error text for an unknown command. It quotes the name and the first arguments, shortened as in Redis. */

@@ -11,13 +11,15 @@ import { LEGACY_ROOT } from '../path/parse-path.ts';
 import { JsonValue } from '../store/json-value.ts';
 import type { CheckedText } from '../text/check-text.ts';
 import { COMMA, decodedLength, QUOTE } from '../text/compact-text.ts';
-import { add, formatNumber, type JsonNumber, multiply, numberOf } from '../text/exact-numbers.ts';
+import { add, formatNumber, isBeyond64Bits, type JsonNumber, multiply, numberOf } from '../text/exact-numbers.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import {
+  checkFormat,
   checkMaxArguments,
   DocumentChange,
   distinctMatches,
   documentEntry,
+  formatArgument,
   indexArgument,
   JSON_EVENT,
   pathArgument,
@@ -28,6 +30,8 @@ import {
 } from './document-access.ts';
 
 const NOT_AN_ARRAY = ' or not an array';
+/** From this version of Redis on, JSON.DEL deletes a key whose document it leaves empty. */
+const REDIS_WITHOUT_EMPTIED_KEYS = 8;
 const isArray = (value: JsonValue): boolean => value.isArray;
 
 function plainText(text: string): CheckedText {
@@ -40,15 +44,31 @@ export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const entry = documentEntry(ctx, ctx.findWrite(1));
   if (entry === 0) return reply.integer(0);
   if (path.segments.length === 0) {
-    ctx.ks.remove(ctx.db, entry);
-    ctx.signalModified(1, JSON_EVENT['json.del']);
+    deleteKey(ctx, entry);
     return reply.integer(1);
   }
   const change = new DocumentChange(ctx, entry);
   const values = outermost(distinctMatches(change.root, path));
-  for (const value of values) change.plan.remove(value);
-  change.commit(JSON_EVENT['json.del']);
+  // A record does what its writer did. Skein records DEL for a key that it deletes, and earlier versions kept the key.
+  const deletesEmptied = !ctx.isRecord || ctx.redisVersion >= REDIS_WITHOUT_EMPTIED_KEYS;
+  if (deletesEmptied && areAllOf(change.root, values)) {
+    ctx.effectDelete(1);
+    deleteKey(ctx, entry);
+  } else {
+    for (const value of values) change.plan.remove(value);
+    change.commit(JSON_EVENT['json.del']);
+  }
   reply.integer(values.length);
+}
+
+function deleteKey(ctx: CommandContext, entry: number): void {
+  ctx.ks.remove(ctx.db, entry);
+  ctx.signalModified(1, JSON_EVENT['json.del']);
+}
+
+/** Returns true if the values, which are distinct, are all members or elements of a document that has any. */
+function areAllOf(root: JsonValue, values: readonly JsonValue[]): boolean {
+  return values.length > 0 && values.every(({ depth }) => depth === 1) && values.length === root.length();
 }
 
 /** Leaves out the values that lie in others. */
@@ -102,16 +122,26 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
   if (!operand.isNumber) throw new JsonError('ERR bad input number');
   const by = numberOf(operand);
   const isNumber = (value: JsonValue): boolean => value.isNumber;
+  let hasOverflown = false;
   const results = change.each(path, ' or does not contains a number', isNumber, (value) => {
-    const result = operation(numberOf(value), by);
+    let result = operation(numberOf(value), by);
+    if (isBeyond64Bits(result)) [result, hasOverflown] = [afterOverflow(ctx, result), true];
     change.plan.replace(value, plainText(formatNumber(result)));
     return result;
   });
   change.commit(event);
+  // A replay of the command would not know who wrote it.
+  if (hasOverflown && ctx.redisVersion > 0) ctx.effectValue(1);
   if (reply.resp === 3)
     return replyResults(reply, { ...path, isLegacy: false }, results, (one) => replyNumber(reply, one));
   const texts = results.map((result) => (result === null ? 'null' : formatNumber(result)));
   reply.bulkText(path.isLegacy ? texts.at(-1)! : `[${texts.join(',')}]`);
+}
+
+/** A client gets an error. A record does what its writer did: Redis wrapped around, and Skein and Valkey rounded. */
+function afterOverflow(ctx: CommandContext, integer: bigint): JsonNumber {
+  if (!ctx.isRecord) throw new JsonError('ERR numeric overflow');
+  return ctx.redisVersion > 0 ? BigInt.asIntN(64, integer) : Number(integer);
 }
 
 function replyNumber(reply: ReplyWriter, number: JsonNumber): void {
@@ -180,9 +210,13 @@ export function jsonArrinsert(ctx: CommandContext, args: Args, reply: ReplyWrite
 }
 
 export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  checkMaxArguments(args, 4);
-  const path = pathArgument(ctx, 2);
-  const index = indexArgument(args, 3, -1);
+  const hasFormat = formatArgument(args, 3) !== undefined && args.equalsIgnoreCase(2, 'format');
+  // Nobody reads the reply to a record.
+  if (hasFormat && !ctx.isRecord) checkFormat(args, 3, 'strings');
+  const pathArg = hasFormat ? 4 : 2;
+  checkMaxArguments(args, pathArg + 2);
+  const path = pathArgument(ctx, pathArg);
+  const index = indexArgument(args, pathArg + 1, -1);
   const change = new DocumentChange(ctx);
   let poppedBytes = 0;
   const popped = change.each(path, NOT_AN_ARRAY, isArray, (array) => {
@@ -197,7 +231,16 @@ export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter):
     return text;
   });
   change.commit(JSON_EVENT['json.arrpop']);
+  if (hasFormat && ctx.dirty > 0) recordWithoutFormat(ctx);
   replyResults(reply, path, popped, ({ buf, start, end }) => reply.bulk(buf, start, end));
+}
+
+/** Earlier versions do not know the option, and Redis takes some formats only in RESP3. */
+function recordWithoutFormat(ctx: CommandContext): void {
+  const { buf, starts, ends, count } = ctx.args;
+  const effect = ctx.effect(1, count - 2);
+  effect.argText('JSON.ARRPOP');
+  for (let arg = 1; arg < count; arg += arg === 1 ? 3 : 1) effect.arg(buf, starts[arg], ends[arg]);
 }
 
 export function jsonArrtrim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

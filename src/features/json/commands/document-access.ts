@@ -55,6 +55,23 @@ export function checkMaxArguments(args: Args, max: number): void {
     throw new JsonError(`ERR wrong number of arguments for '${args.text(0).toLowerCase()}' command`);
 }
 
+/** The values of the option FORMAT. The first two ask for the usual replies of JSON.GET and JSON.ARRPOP. */
+const FORMATS = ['string', 'strings', 'expand1', 'expand'] as const;
+
+/** Returns the format that argument `arg` names, or undefined. */
+export function formatArgument(args: Args, arg: number): (typeof FORMATS)[number] | undefined {
+  return arg < args.count ? FORMATS.find((name) => args.equalsIgnoreCase(arg, name)) : undefined;
+}
+
+/** Throws JsonError unless argument `arg` names the format that the command's reply has anyway. */
+export function checkFormat(args: Args, arg: number, usual: 'string' | 'strings'): void {
+  const format = formatArgument(args, arg);
+  if (format === usual) return;
+  throw new JsonError(
+    format?.startsWith('expand') ? `ERR FORMAT ${format.toUpperCase()} is not supported` : 'ERR wrong reply format',
+  );
+}
+
 /** Returns the error for a path without a match. `alternative` is appended to its text as it is. */
 export function missingPath({ shown }: Path, alternative = ''): JsonError {
   return new JsonError(`ERR Path '${shown}' does not exist${alternative}`);

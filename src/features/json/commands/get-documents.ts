@@ -26,7 +26,7 @@ import {
 } from '../text/compact-text.ts';
 import { formatText, type Layout } from '../text/format-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
-import { documentEntry, missingPath, pathArgument } from './document-access.ts';
+import { checkFormat, documentEntry, missingPath, pathArgument } from './document-access.ts';
 
 const MAX_PATHS = 4096;
 const MAX_TEXT_BYTES = 2 ** 30;
@@ -78,7 +78,8 @@ function readRequest(ctx: CommandContext, args: Args): Request {
       if (++arg === args.count) throw new JsonError(ERR.SYNTAX);
       layout ??= { indent: NO_BYTES, newline: NO_BYTES, space: NO_BYTES };
       layout[option] = args.buf.subarray(args.starts[arg], args.ends[arg]);
-    } else if (!args.equalsIgnoreCase(arg, 'noescape')) {
+    } else if (args.equalsIgnoreCase(arg, 'format')) checkFormat(args, ++arg, 'string');
+    else if (!args.equalsIgnoreCase(arg, 'noescape')) {
       if (paths.size === MAX_PATHS || args.ends[arg] - args.starts[2] > 2 ** 20)
         throw new JsonError(`ERR a command can have at most ${MAX_PATHS} paths, in 1 MiB of arguments`);
       paths.set(args.text(arg), pathArgument(ctx, arg));

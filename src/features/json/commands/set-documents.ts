@@ -21,7 +21,9 @@ import { MemoryNeed } from '../store/memory-need.ts';
 import { Packer } from '../store/packing.ts';
 import { type CheckedText, checkTextInSteps } from '../text/check-text.ts';
 import { COLON, type Text } from '../text/compact-text.ts';
-import { TextBuffer } from '../text/text-buffer.ts';
+import { withFloatArrays } from '../text/float-arrays.ts';
+import { FLOAT_TYPES, type FloatType } from '../text/float-types.ts';
+import { paidSteps, TextBuffer } from '../text/text-buffer.ts';
 import {
   DocumentChange,
   distinctMatches,
@@ -36,6 +38,14 @@ export const NOT_AT_ROOT = 'ERR new objects must be created at the root';
 
 type Condition = 'nx' | 'xx' | null;
 
+interface SetOptions {
+  readonly condition: Condition;
+  /** The type that FPHA names. */
+  readonly floats: FloatType | null;
+}
+
+const NO_OPTIONS: SetOptions = { condition: null, floats: null };
+
 /**
  * The long value of a JSON.SET. It is checked in steps before the command runs, and a whole document is also built
  * then.
@@ -43,13 +53,13 @@ type Condition = 'nx' | 'xx' | null;
 export class LongValue implements ValueSource {
   readonly type = TYPE_JSON;
   private readonly isDocument: boolean;
-  private readonly argument: Text;
+  private readonly args: Args;
   /** It is null until `build` has checked the argument. */
   private checked: CheckedText | JsonError | null = null;
 
   constructor(args: Args) {
     this.isDocument = args.length(2) === 1 && '$.'.includes(args.text(2));
-    this.argument = { buf: args.buf, start: args.starts[3], end: args.ends[3] };
+    this.args = args;
   }
 
   /** Call it after `build` has ended. Throws the error of the check. */
@@ -59,8 +69,12 @@ export class LongValue implements ValueSource {
   }
 
   *build(sink: ValueSink): Generator<void, void> {
+    const { buf, starts, ends } = this.args;
     try {
-      this.checked = yield* checkTextInSteps(this.argument, sink.ks.hasher);
+      const { floats } = readOptions(this.args);
+      const text = yield* checkTextInSteps({ buf, start: starts[3], end: ends[3] }, sink.ks.hasher);
+      this.checked =
+        floats === null ? text : yield* paidSteps(withFloatArrays(text, floats, checkDocumentBytes), sink.spend);
       checkDocumentBytes(this.checked.end - this.checked.start);
     } catch (error) {
       if (!(error instanceof JsonError)) throw error;
@@ -72,9 +86,9 @@ export class LongValue implements ValueSource {
 }
 
 export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const condition = readCondition(args);
+  const { condition, floats } = args.count === 4 ? NO_OPTIONS : readOptions(args);
   const path = pathArgument(ctx, 2);
-  const text = ctx.build === null ? valueArgument(ctx, 3) : (ctx.build.source as LongValue).text();
+  const text = ctx.build === null ? valueToSet(ctx, floats) : (ctx.build.source as LongValue).text();
   const entry = documentEntry(ctx, ctx.findWrite(1));
   if (path.segments.length === 0) {
     if (condition === (entry === 0 ? 'xx' : 'nx')) return reply.null();
@@ -86,6 +100,7 @@ export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
       linkDocument(ctx, 1, entry, ctx.build.value.root);
     }
     ctx.signalModified(1, JSON_EVENT['json.set']);
+    if (floats !== null) recordText(ctx, text, condition);
     return reply.ok();
   }
   if (entry === 0 && condition === 'xx') return reply.null();
@@ -94,18 +109,42 @@ export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   planSet(change.plan, change.root, path, text, condition);
   if (change.plan.isEmpty) return reply.null();
   change.commit(JSON_EVENT['json.set']);
+  if (floats !== null) recordText(ctx, text, condition);
   reply.ok();
 }
 
-function readCondition(args: Args): Condition {
-  let condition: Condition = null;
+function readOptions(args: Args): SetOptions {
+  let { condition, floats } = NO_OPTIONS;
   for (let arg = 4; arg < args.count; arg++) {
-    if (args.equalsIgnoreCase(arg, 'fpha')) throw new JsonError('ERR FPHA is not supported: numbers keep their digits');
-    if (condition !== null) throw new JsonError(ERR.SYNTAX);
-    condition = args.equalsIgnoreCase(arg, 'nx') ? 'nx' : args.equalsIgnoreCase(arg, 'xx') ? 'xx' : null;
-    if (condition === null) throw new JsonError(ERR.SYNTAX);
+    if (condition === null && args.equalsIgnoreCase(arg, 'nx')) condition = 'nx';
+    else if (condition === null && args.equalsIgnoreCase(arg, 'xx')) condition = 'xx';
+    else if (floats === null && args.equalsIgnoreCase(arg, 'fpha')) floats = floatTypeArgument(args, ++arg);
+    else throw new JsonError(ERR.SYNTAX);
   }
-  return condition;
+  return { condition, floats };
+}
+
+function floatTypeArgument(args: Args, arg: number): FloatType {
+  if (arg === args.count) throw new JsonError("ERR wrong number of arguments for 'json.set' command");
+  const found = Object.entries(FLOAT_TYPES).find(([word]) => args.equalsIgnoreCase(arg, word));
+  if (found === undefined) throw new JsonError('ERR invalid FPHA type');
+  return found[1];
+}
+
+function valueToSet(ctx: CommandContext, floats: FloatType | null): CheckedText {
+  const text = valueArgument(ctx, 3);
+  if (floats === null) return text;
+  return runToEnd(paidSteps(withFloatArrays(text, floats, checkDocumentBytes), (work) => ctx.budget.spend(work)));
+}
+
+/** Records the rounded numbers in place of FPHA, which earlier versions and Redis Stack do not know. */
+function recordText(ctx: CommandContext, text: Text, condition: Condition): void {
+  const { buf, starts, ends } = ctx.args;
+  const effect = ctx.effect(1, condition === null ? 4 : 5);
+  effect.argText('JSON.SET');
+  for (const arg of [1, 2]) effect.arg(buf, starts[arg], ends[arg]);
+  effect.arg(text.buf, text.start, text.end);
+  if (condition !== null) effect.argText(condition.toUpperCase());
 }
 
 /** Plans to replace the matches of a path that is not the root, or without a match to add a member. */

@@ -41,20 +41,22 @@ export function isInteger(text: Text): boolean {
 }
 
 function within64Bits(integer: bigint): JsonNumber {
-  return BigInt.asIntN(64, integer) === integer ? integer : Number(integer);
+  return isBeyond64Bits(integer) ? Number(integer) : integer;
 }
 
-/**
- * Returns the sum, exact for two integers if it fits into 64 bits. Throws JsonError if a sum with a double is not
- * finite.
- */
+/** Returns true for a result of `add` or `multiply` that is an integer, but too large for a document. */
+export function isBeyond64Bits(number: JsonNumber): number is bigint {
+  return typeof number === 'bigint' && BigInt.asIntN(64, number) !== number;
+}
+
+/** Returns the sum, which is exact for two integers. Throws JsonError if a sum with a double is not finite. */
 export function add(a: JsonNumber, b: JsonNumber): JsonNumber {
-  return typeof a === 'bigint' && typeof b === 'bigint' ? within64Bits(a + b) : finite(Number(a) + Number(b));
+  return typeof a === 'bigint' && typeof b === 'bigint' ? a + b : finite(Number(a) + Number(b));
 }
 
 /** Returns the product, by the same rules as `add`. */
 export function multiply(a: JsonNumber, b: JsonNumber): JsonNumber {
-  return typeof a === 'bigint' && typeof b === 'bigint' ? within64Bits(a * b) : finite(Number(a) * Number(b));
+  return typeof a === 'bigint' && typeof b === 'bigint' ? a * b : finite(Number(a) * Number(b));
 }
 
 function finite(result: number): number {

@@ -1,4 +1,5 @@
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import type { Text } from './compact-text.ts';
 
 const FIRST_BYTES = 256;
@@ -37,6 +38,12 @@ export class TextBuffer implements TextSink, Text {
     this.buf[this.end++] = value;
   }
 
+  /** Adds a text that has only ASCII characters. */
+  ascii(text: string): void {
+    this.reserve(text.length);
+    for (let i = 0; i < text.length; i++) this.buf[this.end++] = text.charCodeAt(i);
+  }
+
   /** The last byte, or undefined if there is none. */
   get last(): number | undefined {
     return this.end === 0 ? undefined : this.buf[this.end - 1];
@@ -48,5 +55,36 @@ export class TextBuffer implements TextSink, Text {
     const next = Buffer.allocUnsafe(Math.max(this.buf.length * 2, this.end + bytes));
     this.buf.copy(next, 0, 0, this.end);
     this.buf = next;
+  }
+}
+
+/** The result of a conversion in steps. It counts the work of the present step, in the units of a budget. */
+export class ConvertedText extends TextBuffer {
+  private work = 0;
+
+  /** Counts more work, and returns true if the step should end now. */
+  endsStep(work: number): boolean {
+    this.work += work;
+    return this.work >= WORK_PER_STEP;
+  }
+
+  /** Returns the work of the step, and begins the next one. */
+  takeWork(): number {
+    const { work } = this;
+    this.work = 0;
+    return work;
+  }
+}
+
+/** Runs the steps of a conversion, and passes the work of each to `spend`. */
+export function* paidSteps<Result>(
+  steps: Generator<number, Result>,
+  spend: (work: number) => void,
+): Generator<void, Result> {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    spend(step.value);
+    yield;
   }
 }

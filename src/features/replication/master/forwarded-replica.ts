@@ -18,6 +18,7 @@ export function requestCommands(options: ReplicaOptions, request: SyncRequest | 
     [options.takesNewId, 'capa', 'psync2'],
     [options.isSkein, 'capa', 'skein'],
     [options.takesDialect, 'capa', 'dialect'],
+    [options.takesOrigin, 'capa', 'origin'],
     [dialect === 'redis-8', 'capa', 'rdb-channel-repl'],
     [dialect === 'valkey-9', 'version', '9.0.0'],
     [dialect === 'redis-7', 'version', '8.0.0'],

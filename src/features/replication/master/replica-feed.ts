@@ -109,9 +109,15 @@ export class ReplicaFeed implements ReplicaFeedLink {
     this.continue();
   }
 
-  /** Returns the end of the answer to PSYNC. A Skein replica keeps the dialect when it is promoted. */
+  /**
+   * Returns the end of the answer to PSYNC. A Skein replica keeps the dialect when it is promoted. If this server
+   * passes on the stream of a Redis, its replica must know that version, too.
+   */
   private dialectWord(dialect: PeerDialectName): string {
-    return this.replica.options.takesDialect ? ` ${dialect}` : '';
+    const { takesDialect, takesOrigin } = this.replica.options;
+    const { follows, link } = this.deps.log;
+    const origin = takesOrigin && follows && link.redisVersion > 0 ? ` origin=${link.redisVersion}` : '';
+    return takesDialect ? ` ${dialect}${origin}` : '';
   }
 
   sendSnapshot(snapshot: SnapshotSource): void {

@@ -54,6 +54,7 @@ export class MasterClient {
       reply,
       log,
       session,
+      redisVersion: log.link.redisVersion,
       stateBits: () => access.stateBits(),
       ignoresErrors: () => applyErrors.areIgnored,
       unknownTypes: new UnknownTypes(worker.settings, (text) => worker.control.logAt('warning', text)),

@@ -75,6 +75,8 @@ export interface MasterCommandsDeps {
   readonly reply: ReplyWriter;
   readonly log: StreamLog;
   readonly session: Session;
+  /** See CommandContext.redisVersion. */
+  readonly redisVersion: number;
   stateBits(): number;
   /** Returns the setting replica-ignore-apply-errors. */
   ignoresErrors(): boolean;
@@ -117,9 +119,13 @@ export class MasterCommands implements OwingClient {
   constructor(deps: MasterCommandsDeps) {
     const { commands } = deps.executor;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, FROM_SERVER);
+    this.applier = new RecordApplier(deps.executor, FROM_SERVER, deps.redisVersion);
     // The setting rename-command concerns only clients.
-    this.pipeline = new PipelineReader(deps.executor, { lookup: (args) => commands.lookupOwn(args) }, BATCH_COMMANDS);
+    this.pipeline = new PipelineReader(
+      deps.executor,
+      { lookup: (args) => commands.lookupForeign(args) },
+      BATCH_COMMANDS,
+    );
     this.errors = new MasterErrors(deps.reply);
     this.undo = new MasterUndo(deps, this.errors);
     this.batch = new MasterBatch(deps, this.pipeline, this.errors);

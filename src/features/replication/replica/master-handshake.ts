@@ -7,6 +7,7 @@ import {
   dialectOfVersion,
   isPeerDialectName,
   type PeerDialectName,
+  redisVersionOf,
 } from '../../../storage/keyspace/rdb/dialects.ts';
 import { LinkError, type Words } from './master-socket.ts';
 
@@ -28,7 +29,11 @@ export interface SyncStart {
   offset: number;
   /** The dialect of the master's stream. */
   dialect: PeerDialectName;
+  /** The major version of the Redis that writes the stream, or 0 for any other server. */
+  redisVersion: number;
 }
+
+type Writer = Pick<SyncStart, 'dialect' | 'redisVersion'>;
 
 /** Yields the commands that are sent next, and takes one line of the answers each time. Throws LinkError. */
 export type Handshake = Generator<Words[], SyncStart, string>;
@@ -44,14 +49,14 @@ export function* handshake(settings: SettingsStore, log: StreamLog, notice: (tex
     const answer = yield i === 0 ? commands : [];
     if (name === 'AUTH' && answer.startsWith('-')) throw new LinkError(`Unable to AUTH to MASTER: ${answer}`);
   }
-  return yield* psync(log, yield* askDialect(), notice);
+  return yield* psync(log, yield* askWriter(), notice);
 }
 
 /**
- * Learns the dialect of the master by HELLO, which no ACL rule can deny. A master without that command is too old for a
- * newer dialect.
+ * Learns dialect and version of the master by HELLO, which no ACL rule can deny. A master without that command is too
+ * old for a newer dialect.
  */
-function* askDialect(): Generator<Words[], PeerDialectName, string> {
+function* askWriter(): Generator<Words[], Writer, string> {
   const texts: string[] = [];
   for (let left = 1, lines = 0; left > 0; left--) {
     if (lines === MAX_REPLY_ITEMS) throw new LinkError('the reply to HELLO is too long');
@@ -61,8 +66,9 @@ function* askDialect(): Generator<Words[], PeerDialectName, string> {
     else if (/^\$[1-9]/.test(line)) texts.push(yield []);
   }
   const field = (name: string): string => texts[texts.indexOf(name) + 1] ?? '';
-  if (field('version') === VERSION_OF_DISGUISED_VALKEY && (yield* isValkey9())) return 'valkey-9';
-  return dialectOfVersion(field('server'), field('version'));
+  const [server, version] = [field('server'), field('version')];
+  if (version === VERSION_OF_DISGUISED_VALKEY && (yield* isValkey9())) return { dialect: 'valkey-9', redisVersion: 0 };
+  return { dialect: dialectOfVersion(server, version), redisVersion: redisVersionOf(server, version) };
 }
 
 /** Asks INFO, in which Valkey always names itself. Returns false if the master refuses that. */
@@ -83,25 +89,25 @@ function introduction(settings: SettingsStore): Words[] {
   commands.push(['REPLCONF', 'listening-port', settings.number('replica-announce-port') || settings.number(ownPort)]);
   const ip = settings.text('replica-announce-ip');
   if (ip !== '') commands.push(['REPLCONF', 'ip-address', ip]);
-  commands.push(['REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'capa', 'skein', 'capa', 'dialect']);
+  commands.push(['REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'capa', 'skein', 'capa', 'dialect', 'capa', 'origin']);
   commands.push(['REPLCONF', 'version', VALKEY_VERSION]);
   return commands;
 }
 
-/** A Skein master names the dialect of its stream in its answer. Other masters have `ofServer`. */
-function* psync(log: StreamLog, ofServer: PeerDialectName, notice: (text: string) => void): Handshake {
+/** A Skein master names the writer of its stream in its answer. Other masters are `ofServer`. */
+function* psync(log: StreamLog, ofServer: Writer, notice: (text: string) => void): Handshake {
   const position = log.position();
   const request = position === null ? ['?', -1] : [position.id, position.offset + 1];
   if (position === null) notice('Partial resynchronization not possible (no cached master)');
   else notice(`Trying a partial resynchronization (request ${request.join(':')}).`);
   const line = yield [['PSYNC', ...request, ...(log.failover === FAILOVER.handingOver ? ['FAILOVER'] : [])]];
-  const lastWord = line.slice(line.lastIndexOf(' ') + 1);
-  const isNamed = line.startsWith('+') && isPeerDialectName(lastWord);
-  const answer = isNamed ? line.slice(0, -lastWord.length - 1) : line;
-  const dialect = isNamed ? lastWord : ofServer;
+  const [end = '', dialect = '', origin = 0] = / (\S+?)(?: origin=(\d{1,3}))?$/.exec(line) ?? [];
+  const isNamed = line.startsWith('+') && isPeerDialectName(dialect);
+  const answer = isNamed ? line.slice(0, -end.length) : line;
+  const writer = isNamed ? { dialect, redisVersion: Number(origin) } : ofServer;
   const full = /^\+FULLRESYNC (\w{40}) (\d{1,15})$/.exec(answer);
-  if (full !== null) return { isFull: true, id: full[1], offset: Number(full[2]), dialect };
+  if (full !== null) return { isFull: true, id: full[1], offset: Number(full[2]), ...writer };
   const partial = /^\+CONTINUE(?: (\w{40}))?$/.exec(answer);
   if (partial === null || position === null) throw new LinkError(`PSYNC: ${answer}`);
-  return { isFull: false, id: partial[1] ?? position.id, offset: position.offset, dialect };
+  return { isFull: false, id: partial[1] ?? position.id, offset: position.offset, ...writer };
 }

@@ -226,6 +226,7 @@ export class MasterLink {
       this.isHandedOver = true;
       control.send({ kind: 'handed-over', errorText: '' });
     }
+    replication.link.redisVersion = start.redisVersion;
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
       replication.link.recordSync(0, 0);

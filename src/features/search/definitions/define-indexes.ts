@@ -16,6 +16,7 @@ import { checkAllShards } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
+import { ownWords } from './redis-records.ts';
 import { IndexDefinition } from './schema.ts';
 
 /** Each thread keeps all definitions in its heap. */
@@ -35,7 +36,9 @@ function changing(change: Change, worksInCluster = false): DataHandler {
   return replyingErrors((ctx, args, reply) => {
     if (ctx.replaysRecords && ctx.held[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
-    const record = change(ctx, catalogOf(ctx.scripting!.store), textsOf(args, ctx.budget));
+    const catalog = catalogOf(ctx.scripting!.store);
+    const texts = ownWords(ctx, catalog, textsOf(args, ctx.budget));
+    const record = texts === null ? null : change(ctx, catalog, texts);
     if (record !== null) {
       const effect = ctx.effectInAll(0, record.length);
       for (const word of record) effect.argText(word);

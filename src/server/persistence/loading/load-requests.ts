@@ -102,11 +102,12 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
     endOffset,
     parts.map((part) => part.shareSum),
   );
-  const total = { ...parts[0], keys: 0, expired: 0, empty: 0 };
-  for (const { keys, expired, empty, emptyKeys } of parts) {
+  const total = { ...parts[0], keys: 0, expired: 0, empty: 0, skipped: 0 };
+  for (const { keys, expired, empty, emptyKeys, skipped } of parts) {
     total.keys += keys;
     total.expired += expired;
     total.empty += empty;
+    total.skipped += skipped;
     for (const key of emptyKeys) log.line('notice', `${path}: skipping empty key: ${log.userData(key)}`);
   }
   if (total.modules.length > 0)

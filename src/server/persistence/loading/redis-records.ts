@@ -72,7 +72,7 @@ export interface RecordLoadDeps {
 
 /** Checks the whole file, then runs its records. Throws DamageError, TruncatedError and system errors. */
 export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Generator<void, RecordsLoaded, void> {
-  const { path, from, mayBeTorn, loadTruncated, failureStops } = request;
+  const { path, from, mayBeTorn, loadTruncated } = request;
   const { records, size, wholeTo, damage } = yield* surveyRecords(systemFiles, path, from);
   if (damage !== null) throw damage;
   if (wholeTo < size && !(mayBeTorn && loadTruncated))
@@ -81,7 +81,7 @@ export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Gen
         `write, and ${mayBeTorn ? 'aof-load-truncated is no' : 'it is not the last file'}. ` +
         `To go on without them: skein check --fix ${path}`,
     );
-  const load = new RecordLoad(path, failureStops, deps);
+  const load = new RecordLoad(request, deps);
   const handler = {
     apply: (db: number, args: Args, offset: number): boolean => load.apply(db, args, offset),
     bracket: (opens: boolean, offset: number): void => load.bracket(opens, offset),
@@ -106,18 +106,19 @@ class RecordLoad {
   private isInside = false;
   private scripts: RecordedScripts | null = null;
 
-  constructor(path: string, failureStops: boolean, deps: RecordLoadDeps) {
+  constructor({ path, failureStops, redisVersion }: RecordsRequest, deps: RecordLoadDeps) {
     this.path = path;
     this.failureStops = failureStops;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, FROM_FILE);
+    this.applier = new RecordApplier(deps.executor, FROM_FILE, redisVersion);
   }
 
   /** Runs one record. Returns false if a latch is busy, in which case it must be called again. */
   apply(db: number, args: Args, offset: number): boolean {
     const { commands, executor, access } = this.deps;
     const { reply } = this;
-    if (this.deps.unknownTypes.skipsRecord(commands.lookup(args) ?? commands.lookupOwn(args), args, db)) return true;
+    if (this.deps.unknownTypes.skipsRecord(commands.lookup(args) ?? commands.lookupForeign(args), args, db))
+      return true;
     const command = loadableCommand(this.path, offset, args, commands);
     const { databases } = access.spaces[0];
     if (db >= databases) {
@@ -190,7 +191,7 @@ class RecordLoad {
 /** Returns the command of a record. Throws UnknownDataError if it cannot be loaded. */
 export function loadableCommand(path: string, offset: number, args: Args, commands: CommandTable): Command {
   // Records have the names that clients sent: those of rename-command, or the original ones.
-  const command = commands.lookup(args) ?? commands.lookupOwn(args);
+  const command = commands.lookup(args) ?? commands.lookupForeign(args);
   if (command === null || command.isContainer)
     throw new UnknownDataError(
       path,

@@ -11,9 +11,11 @@
  */
 import { statSync } from 'node:fs';
 import { systemFiles } from '../../../env/files.ts';
+import { readAuxFields } from '../../../storage/files/rdb/rdb-aux.ts';
 import { isRdbFile } from '../../../storage/files/rdb/rdb-file-reader.ts';
 import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
 import type { RedisData } from '../../../storage/files/redis-files.ts';
+import { redisVersionOf } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { RecordsRequest } from '../../threads/thread-messages.ts';
 import { type Loaders, loadRdbFile, loadRecordsFile } from './load-requests.ts';
 
@@ -28,6 +30,7 @@ export async function loadRedisData(data: RedisData, rules: TakeoverRules, loade
   loaders.log.line('notice', `Taking over the data of ${data.what}`);
   const { loadTruncated, failureStops, checksSums } = rules;
   const total: LoadTotals = { keys: 0, expired: 0 };
+  let redisVersion = 0;
   for (const { path, inJournal, mayBeTorn } of data.files) {
     let from = 0;
     if (isRdbFile(systemFiles, path)) {
@@ -36,9 +39,10 @@ export async function loadRedisData(data: RedisData, rules: TakeoverRules, loade
       total.expired += loaded.expired;
       if (!inJournal) continue;
       from = loaded.endOffset;
+      redisVersion = redisVersionOf('redis', readAuxFields(systemFiles, path).get('redis-ver') ?? '');
     }
     if (from === 0 || from < statSync(path).size)
-      await loadRecordsFile({ path, from, mayBeTorn, loadTruncated, failureStops }, loaders);
+      await loadRecordsFile({ path, from, mayBeTorn, loadTruncated, failureStops, redisVersion }, loaders);
   }
   return total;
 }

@@ -12,6 +12,7 @@ import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../keyspace/entry.ts';
 import { setUsage } from '../../keyspace/key-usage.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../../keyspace/rdb/rdb-types.ts';
+import { ForeignValueError } from '../../keyspace/rdb/rdb-unknown.ts';
 import { RdbValueReader, READ } from '../../keyspace/rdb/rdb-value-reader.ts';
 import { slotOf } from '../../keyspace/slot.ts';
 import { DamagedRdbError } from '../../types/encodings/rdb-reader.ts';
@@ -19,7 +20,7 @@ import { PUT, StringBatch } from '../string-batch.ts';
 import { TablePlan } from '../table-plan.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';
 import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
-import { RdbWalk, type SkippedKey } from './rdb-walk.ts';
+import { MAX_SKIPPED_KEY_BYTES, RdbWalk, type SkippedKey } from './rdb-walk.ts';
 
 /** The budget of a step: a plain string costs 1, other entries 8. */
 const COST_PER_STEP = 512;
@@ -64,8 +65,8 @@ export interface RdbLoadDeps {
   /** Takes a function library, on the thread that owns shard 0: its code, one byte per character. */
   library: (code: string) => void;
   /**
-   * If given, keys of types that Skein does not have are left out. The thread that owns shard 0 calls it for each,
-   * without latches. Otherwise the first one ends the load.
+   * If given, keys of types that Skein does not have are left out. One of the threads calls it for each, without
+   * latches. Otherwise the first one ends the load.
    */
   skipKey?: (skipped: SkippedKey) => void;
   /** Called with the number of bytes and entries since the last call, including those of other threads' shards. */
@@ -91,7 +92,7 @@ export interface RdbLoaded {
    */
   empty: number;
   emptyKeys: string[];
-  /** The number of keys in the whole file that were left out for their type. */
+  /** The number of keys that this thread has passed to `skipKey`. */
   skipped: number;
   streamDb: number;
   /** Modules whose data beside the keys was left out. */
@@ -121,14 +122,15 @@ export function* loadSteps(reader: RdbInput, deps: RdbLoadDeps): LoadSteps<RdbLo
   const latches = deps.latches.filter((_, shard) => deps.owns(shard));
   try {
     const load = new RdbLoad(reader, deps);
-    const skippedInStep: SkippedKey[] = [];
+    const { skippedInStep } = load;
     let skipped = 0;
-    if (deps.skipKey !== undefined) load.skipKey = (one) => skippedInStep.push(one);
+    // All threads meet a key of an unknown type.
+    if (deps.skipKey !== undefined) load.skipKey = (one) => deps.owns(0) && skippedInStep.push(one);
     for (; ; yield) {
       while (!reader.refill()) yield WAITS;
       const isDone = stepLatched(load, latches);
       skipped += skippedInStep.length;
-      for (const one of skippedInStep.splice(0)) if (deps.owns(0)) deps.skipKey!(one);
+      for (const one of skippedInStep.splice(0)) deps.skipKey!(one);
       if (isDone) break;
     }
     const { keys, expired, empty, emptyKeys, streamDb } = load;
@@ -156,6 +158,7 @@ class RdbLoad extends RdbWalk {
   expired = 0;
   empty = 0;
   readonly emptyKeys: string[] = [];
+  readonly skippedInStep: SkippedKey[] = [];
   private readonly deps: RdbLoadDeps;
   private readonly values: RdbValueReader[];
   private readonly shardOfSlot: Uint8Array;
@@ -343,9 +346,16 @@ class RdbLoad extends RdbWalk {
     if (outcome === READ.ok && capacity && !twice) this.link(ks, value, hash, keyBytes);
     else value.drop();
     this.holds = false;
-    if (outcome === READ.damaged) throw value.damage!;
+    if (outcome === READ.damaged) return this.skipOrRefuse(value.damage!, keyBytes);
     if (outcome === READ.empty) return this.recordEmpty(keyBytes);
     if (twice || !capacity) this.refuse(twice);
+  }
+
+  private skipOrRefuse(error: DamagedRdbError, keyBytes: number): void {
+    if (!(error instanceof ForeignValueError)) throw error;
+    const key = this.key.toString('latin1', 0, Math.min(keyBytes, MAX_SKIPPED_KEY_BYTES));
+    if (this.skipKey === null) throw error.withKey(key);
+    this.skippedInStep.push({ db: this.db, key, type: error.type });
   }
 
   /** Throws NOT_YET before anything is built from a part of the value. */

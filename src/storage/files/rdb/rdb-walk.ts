@@ -5,8 +5,14 @@ import { DEFINITION_AUX } from '../../keyspace/definitions.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY } from '../../keyspace/entry.ts';
 import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
 import { readRdbLibrary } from '../../keyspace/rdb/rdb-library.ts';
-import { RDB_OPCODE, RDB_TYPE, rdbTypeOf } from '../../keyspace/rdb/rdb-types.ts';
-import { ADVICE_FOR_MODULES, moduleName, refuseRdbType, UnknownRdbError } from '../../keyspace/rdb/rdb-unknown.ts';
+import { FIRST_OPCODE, RDB_OPCODE, RDB_TYPE, rdbTypeOf } from '../../keyspace/rdb/rdb-types.ts';
+import {
+  ADVICE_FOR_MODULES,
+  moduleName,
+  refuseOpcode,
+  refuseRdbType,
+  UnknownRdbError,
+} from '../../keyspace/rdb/rdb-unknown.ts';
 import type { RdbInput } from './rdb-input.ts';
 
 const ADVICE_FOR_LONG_KEYS = `Keys have at most ${MAX_KEY_BYTES} bytes. Rename it on the server that wrote the file.`;
@@ -20,7 +26,7 @@ export interface SkippedKey {
   type: string;
 }
 
-const MAX_SKIPPED_KEY_BYTES = 1024;
+export const MAX_SKIPPED_KEY_BYTES = 1024;
 
 /** Call `next` until it returns true. Each key goes to `entry`, which must read its value. */
 export abstract class RdbWalk {
@@ -138,6 +144,8 @@ export abstract class RdbWalk {
         if (reader.isValkey) throw new UnknownRdbError('slots were being moved to the server', ADVICE_FOR_MOVES);
         throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
     }
+    // No key follows, so reading one would make a sound file look damaged.
+    if (code >= FIRST_OPCODE) refuseOpcode(code);
     this.readEntry(rdbTypeOf(code, reader.isValkey));
     this.expiry = NO_EXPIRY;
     this.idleSeconds = this.frequency = -1;

@@ -133,3 +133,8 @@ export function dialectOfInfo(info: string): PeerDialectName {
   const server = versionOf('valkey') === undefined ? 'redis' : 'valkey';
   return dialectOfVersion(server, versionOf(server) ?? '');
 }
+
+/** Returns the major version of a Redis, by the same two texts as `dialectOfVersion`, and 0 for any other server. */
+export function redisVersionOf(server: string, version: string): number {
+  return server === 'redis' ? Number(/^\d{1,3}(?=\.)/.exec(version) ?? 0) : 0;
+}

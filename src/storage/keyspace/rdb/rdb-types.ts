@@ -77,6 +77,9 @@ export const RDB_OPCODE = {
   eof: 255,
 } as const;
 
+/** The types count up from 0. Opcodes count down from 255, and those of Redis Enterprise up from here. */
+export const FIRST_OPCODE = 100;
+
 /** Returns true if files and payloads of this RDB version can be read. */
 export function isKnownRdbVersion(version: number, isValkey: boolean): boolean {
   return isValkey

@@ -18,25 +18,50 @@ export const ADVICE_FOR_NEWER_FILES =
   'BGREWRITEAOF), then start Skein with its append-only files.';
 export const ADVICE_FOR_MODULES =
   'Skein cannot load modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
+const ADVICE_FOR_OPCODES =
+  'Redis Enterprise and newer servers write opcodes of their own. If such a server wrote the file, copy the keys from ' +
+  'it while it runs (docs/guide/moving.md). Otherwise take another copy of the file, or a backup.';
 export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
 const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
 
+/** Thrown for a value of a known type that has something which Skein lacks. The reader is behind the value. */
+export class ForeignValueError extends UnknownRdbError {
+  /** The name of the type, as the command TYPE has it. */
+  readonly type: string;
+  constructor(type: string, what: string) {
+    super(what, `Delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`);
+    this.type = type;
+  }
+
+  /** Returns the same error with the key in its text. */
+  withKey(key: string): ForeignValueError {
+    return new ForeignValueError(this.type, this.message + keyText(key));
+  }
+}
+
 const MAX_KEY_SHOWN = 100;
+const keyText = (key: string): string => (key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`);
 
 /** Throws the error for a value whose type is not known; the reader is at its start. `key` is its key, if known. */
 export function refuseRdbType(rdbType: number, from: RdbReader, key = ''): never {
-  const whose = key === '' ? '' : ` (key '${key.slice(0, MAX_KEY_SHOWN)}')`;
-  if (rdbType === RDB_TYPE.moduleValue)
-    throw new UnknownRdbError(
-      `a value of the module type ${moduleName(from.bigLength())}${whose}`,
-      ADVICE_FOR_FOREIGN_VALUES,
-    );
+  const whose = keyText(key);
+  if (rdbType === RDB_TYPE.moduleValue) {
+    const id = from.bigLength();
+    const type = `${moduleName(id)} in version ${id & MODULE_VERSION_MASK}`;
+    throw new UnknownRdbError(`a value of the module type ${type}${whose}`, ADVICE_FOR_FOREIGN_VALUES);
+  }
   if (rdbType === RDB_TYPE.array)
     throw new UnknownRdbError(`a value of the type array${whose}`, ADVICE_FOR_FOREIGN_VALUES);
   const form = rdbType < VALKEY_FORM ? `${rdbType}` : `${rdbType - VALKEY_FORM} of Valkey`;
   throw new UnknownRdbError(`values of form ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
 }
 
+/** Throws the error for an opcode that is not known. Nobody can tell where its data ends. */
+export function refuseOpcode(code: number): never {
+  throw new UnknownRdbError(`the opcode ${code} is not known`, ADVICE_FOR_OPCODES);
+}
+
+const MODULE_VERSION_MASK = 1023n;
 const MODULE_NAME_BYTES = 9;
 const MODULE_NAME_CHARACTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 

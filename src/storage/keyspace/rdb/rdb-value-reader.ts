@@ -33,6 +33,8 @@ export class RdbValueReader implements ValueSink {
   damage: DamagedRdbError | null = null;
   /** If true, large encodings stay even if the value is small. Exact copies of Skein's own values need that. */
   keepsForm = false;
+  /** A command that reads in one piece puts its budget here. `read` passes on what this throws. */
+  spend: (work: number) => void = () => {};
   readonly ks: Keyspace;
 
   constructor(ks: Keyspace) {

@@ -6,22 +6,29 @@ const M_LOW = 0x5bd1e995;
 const M_LOW_TOP = M_LOW >>> 16;
 const M_LOW_BOTTOM = M_LOW & 0xffff;
 
-/** Returns its 64 bits in two fields, which the next `hash` overwrites. Only the low 32 bits of the seed count. */
+/** Returns its 64 bits in two fields, which the next `hash` overwrites. */
 export class MurmurHash64 {
   /** The halves of the result of `hash`, as int32. */
   high = 0;
   low = 0;
-  private readonly seed: number;
+  private seed = 0;
+  private seedHigh = 0;
 
-  constructor(seed: number) {
+  /** Takes the low half of the seed, and its high half. */
+  constructor(seed: number, seedHigh = 0) {
+    this.reseed(seed, seedHigh);
+  }
+
+  reseed(seed: number, seedHigh: number): void {
     this.seed = seed | 0;
+    this.seedHigh = seedHigh | 0;
   }
 
   /** Hashes bytes[start, end) into `high` and `low`. */
   hash(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start;
     this.multiply(0, length | 0);
-    let high = this.high;
+    let high = this.high ^ this.seedHigh;
     let low = this.low ^ this.seed;
     const whole = end - (length & 7);
     let at = start;

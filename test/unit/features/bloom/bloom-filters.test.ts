@@ -2,37 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { extentFor, MAX_LAYERS, shapeFor } from '../../../../src/features/bloom/filter-shape.ts';
 import { filtersOf } from '../../../../src/features/bloom/filters.ts';
-import { payloadVersionFor } from '../../../../src/storage/keyspace/rdb/rdb-types.ts';
-import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts';
-import { decodeReply, ReplyError } from '../../../support/reply-reader.ts';
-import { InProcess, type InProcessOptions, WITH_DEBUG } from '../../commands/in-process.ts';
-
-class BloomServer extends InProcess {
-  constructor(options: InProcessOptions = {}) {
-    super({ shards: 1, ...options, settings: { ...WITH_DEBUG, ...options.settings } });
-  }
-
-  /** Runs the words of `line` and further arguments. An error becomes a text that begins with `-`. */
-  call(line: string, ...more: (string | Buffer)[]): unknown {
-    const shown = (reply: unknown): unknown =>
-      reply instanceof ReplyError ? `-${reply.message}` : Array.isArray(reply) ? reply.map(shown) : reply;
-    return shown(decodeReply(Buffer.from(this.run(...line.split(' '), ...more), 'latin1')));
-  }
-
-  dump(key: string): Buffer {
-    return Buffer.from(this.call(`DUMP ${key}`) as string, 'latin1');
-  }
-
-  /** Frees what waits to be freed in steps, and returns the bytes that are still allocated. */
-  liveBytes(): number {
-    const [ks] = this.access.spaces;
-    while (ks.freeDropped(3));
-    return ks.arena.liveBytes();
-  }
-}
-
-const items = (count: number, prefix = 'item'): string[] => Array.from({ length: count }, (_, i) => `${prefix}:${i}`);
-const ones = (replies: unknown): number => (replies as number[]).filter((reply) => reply === 1).length;
+import { TAIL_BYTES } from '../../../support/module-payloads.ts';
+import { BloomServer, items, ones, restoreDamaged } from './bloom-server.ts';
 
 describe('the commands', () => {
   test('add, find and count items', () => {
@@ -231,29 +202,6 @@ describe('payloads', () => {
   test('each damaged byte is refused, or gives a filter that works, and no memory is lost', () => {
     const server = new BloomServer({ journalled: false });
     server.call('BF.INSERT f CAPACITY 2 ITEMS a b c');
-    const body = server.dump('f').subarray(0, -10);
-    const before = server.liveBytes();
-    const outcomes = new Set<unknown>();
-    const damaged = [...body.keys()]
-      .slice(1)
-      .flatMap((at) => [
-        body.subarray(0, at),
-        ...[0, 1, 5, 63, 0x7f, 0x80, 0x81, 0xc3].map((byte) => Buffer.from(body).fill(byte, at, at + 1)),
-      ]);
-    for (const bytes of damaged) {
-      const out = new RdbWriter();
-      out.raw(bytes, 0, bytes.length);
-      out.sealPayload(0, payloadVersionFor(body[0]));
-      const reply = server.call('RESTORE g 0', Buffer.from(out.buf.subarray(0, out.pos))) as string;
-      outcomes.add(reply.slice(0, 4));
-      if (reply === 'OK') {
-        const taken = (server.call('BF.MADD g', ...items(20)) as unknown[]).filter((one) => typeof one === 'number');
-        expect(ones(server.call('BF.MEXISTS g a', ...items(taken.length)))).toBeGreaterThanOrEqual(taken.length);
-        expect(server.call('RESTORE g 0', server.dump('g'), 'REPLACE')).toBe('OK');
-      }
-      server.call('DEL g');
-      expect(server.liveBytes()).toBe(before);
-    }
-    expect(outcomes).toEqual(new Set(['OK', '-ERR']));
+    restoreDamaged(server, server.dump('f').subarray(0, -TAIL_BYTES));
   });
 });

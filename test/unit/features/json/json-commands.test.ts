@@ -25,6 +25,10 @@ const REPLIES: [string, unknown, unknown?][] = [
   ['GET k $[?(@>9007199254740992)]', '[9007199254740993]'],
   ['GET k $.a[?(@=~"(")]', expect.stringMatching(/^-ERR error parsing regexp/)],
   ['GET k .none', "-ERR Path '$.none' does not exist"],
+  ['GET k FORMAT STRING $.n', '[9007199254740993]'],
+  ['GET k $.n format EXPAND', '-ERR FORMAT EXPAND is not supported'],
+  ['GET k FORMAT XML', '-ERR wrong reply format'],
+  ['GET k FORMAT', '-ERR wrong reply format'],
   ['GET k $[', '-ERR JSON Path error: expected a selector at position 3'],
   ['GET none', null],
   ['GET string', expect.stringMatching(/^-WRONGTYPE/)],
@@ -36,7 +40,10 @@ const REPLIES: [string, unknown, unknown?][] = [
   ['SET k .none 1 XX', null],
   ['SET k $.x.y 1', null],
   ['SET k $ 1 NX XX', '-ERR syntax error'],
-  ['SET k $ 1 FPHA FP16', '-ERR FPHA is not supported: numbers keep their digits'],
+  ['SET k $ 1 FPHA FP16 NX', null],
+  ['SET k $ 1 FPHA FP8', '-ERR invalid FPHA type'],
+  ['SET k $ 1 FPHA', "-ERR wrong number of arguments for 'json.set' command"],
+  ['SET k $ [65520] FPHA FP16', '-ERR value out of range for F16'],
   ['SET k $ [1,]', '-ERR expected value at line 1 column 4'],
   ['SET k $.*.x 1', '-ERR wrong static path'],
   ['SET k $.a[3] 1', '-ERR array index out of range'],
@@ -53,6 +60,8 @@ const REPLIES: [string, unknown, unknown?][] = [
   ['NUMINCRBY k $.a[*] 2', '[3,4.0,null]', [3, 4, null]],
   ['NUMMULTBY k .a[0] 1.5', '1.5', [1.5]],
   ['NUMMULTBY k .n 1e308', '-ERR result is not a number'],
+  ['NUMMULTBY k .n 1024', '-ERR numeric overflow'],
+  ['NUMPOWBY k .n 2', expect.stringMatching(/^-ERR unknown command.*Skein has JSON.NUMINCRBY/)],
   ['NUMINCRBY k .o 1', "-ERR Path '$.o' does not exist or does not contains a number"],
   ['TOGGLE k $..a', [null, 0]],
   ['TOGGLE k .o.a', 'false'],
@@ -71,6 +80,8 @@ const REPLIES: [string, unknown, unknown?][] = [
   ['ARRINDEX k .a 2', -1],
   ['ARRPOP k $..a', ['"x"', null]],
   ['ARRPOP k .a -99', '1'],
+  ['ARRPOP k FORMAT STRINGS .a 0', '1'],
+  ['ARRPOP k FORMAT EXPAND1 .a', '-ERR FORMAT EXPAND1 is not supported'],
   ['ARRTRIM k .a 1 99', 2],
   ['ARRTRIM k .a x 1', '-ERR value is not an integer or out of range'],
   ['OBJKEYS k', ['a', 'o', 'n', '2']],
@@ -106,8 +117,55 @@ test('text becomes compact, integers stay exact, and the key keeps its expiry ti
   );
   expect(server.call('JSON.GET', 'k')).toBe('{"a":9223372036854775806,"b":"é/\\n","c":1.50}');
   expect(server.call('JSON.NUMINCRBY', 'k', 'a', 1)).toBe('9223372036854775807');
-  expect(server.call('JSON.NUMINCRBY', 'k', 'a', 1)).toBe('9.223372036854776e18');
+  expect(server.call('JSON.NUMINCRBY', 'k', 'a', 1)).toBe('-ERR numeric overflow');
+  expect(server.call('JSON.NUMINCRBY', 'k', 'a', '1.0')).toBe('9.223372036854776e18');
   expect(server.call('TTL', 'k')).toBe(100);
+});
+
+test.each([
+  ['{"a":1}', '$.a', null],
+  ['[1,[2]]', '$..*', null],
+  ['[1]', '[0]', null],
+  ['{"a":1,"b":2}', '$["a","a"]', '{"b":2}'],
+  ['{"a":{"b":1}}', '$.a.b', '{"a":{}}'],
+  ['{}', '$.*', '{}'],
+])('JSON.DEL deletes the key if it empties the document: %s without %s is %s', (document, path, rest) => {
+  const server = new JsonServer();
+  const replay = new JsonServer(8, { replays: true });
+  server.call('JSON.SET', 'k', '$', document);
+  server.call('JSON.DEL', 'k', path);
+  for (const { words } of server.records()) replay.run(...words);
+  expect([server.call('JSON.GET', 'k'), replay.call('JSON.GET', 'k')]).toEqual([rest, rest]);
+});
+
+test('the records of earlier versions do what they did then', () => {
+  const replay = new JsonServer(undefined, { replays: true });
+  replay.call('JSON.SET', 'k', '$', '{"a":1}');
+  replay.call('JSON.DEL', 'k', '$.a');
+  replay.call('JSON.SET', 'k', '$.n', '9223372036854775807');
+  replay.call('JSON.NUMINCRBY', 'k', '$.n', 1);
+  expect(replay.call('JSON.GET', 'k')).toBe('{"n":9.223372036854776e18}');
+});
+
+test('FPHA rounds the arrays that have only numbers, and no record has an option that earlier versions lack', () => {
+  const server = new JsonServer();
+  const rounded = '{"v":[[1.0,4000.0],[0.1235,-2048.0]],"mixed":[0.12345678,"[1]"],"n":0.12345678,"none":[]}';
+  const given = '{"v":[[1,4e3],[0.12345678,-2049]],"mixed":[0.12345678,"[1]"],"n":0.12345678,"none":[]}';
+  server.call('JSON.SET', 'k', '$', given, 'FPHA', 'fp16');
+  expect(server.call('JSON.GET', 'k')).toBe(rounded);
+  server.call('JSON.SET', 'k', '$.v', '[0.123456789]', 'FPHA', 'FP32', 'XX');
+  server.call('JSON.ARRPOP', 'k', 'FORMAT', 'STRINGS', '$.v', 0);
+  expect(server.effects()).toEqual([
+    `0 0 JSON.SET k $ ${rounded}`,
+    '0 0 JSON.SET k $.v [0.12345679] XX',
+    '0 0 JSON.ARRPOP k $.v 0',
+  ]);
+  const long = (number: string): string => `[${new Array(20_000).fill(number)}]`;
+  expect(server.call('JSON.SET', 'k', '$', long('0.12345678'), 'FPHA', 'BF16')).toBe('OK');
+  expect([server.call('JSON.GET', 'k'), server.effects()]).toEqual([
+    long('0.1235'),
+    [`0 0 JSON.SET k $ ${long('0.1235')}`],
+  ]);
 });
 
 test('the commands for all keys know the type', () => {

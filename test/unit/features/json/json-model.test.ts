@@ -117,6 +117,10 @@ function run(server: JsonServer, model: Members, one: Step): void {
   expect(String(server.call(`JSON.${command}`, 'doc', slot.path + one.reach, ...words))).not.toMatch(/^-[A-Z]/);
   for (const { holder, key } of matches.reverse()) holder[key] = change(holder[key]);
   model.root = swept(model.root);
+  if (command === 'DEL' && children(root).length === 0) {
+    const empty = JSON.stringify(model.root);
+    expect(server.call('JSON.SET', 'doc', '$', empty, 'NX'), 'the key is deleted').toBe('OK');
+  }
 }
 
 function expectSame(server: JsonServer, model: Members): void {
@@ -168,15 +172,15 @@ test.each([8, 24, 100, undefined])('random changes, with pieces of %s bytes', (p
 
 test('an object that is used as a map finds its names while it grows and shrinks', () => {
   const server = new JsonServer(64);
-  const model = new Map<string, string>();
-  server.call('JSON.SET', 'map', '$', '{}');
+  const model = new Map([['stays', 'v']]);
+  server.call('JSON.SET', 'map', '$', '{"stays":"v"}');
   for (let i = 0; i < 6000; i++) {
     const key = `k${(i * 7919) % 1009}`;
     if (i > 4000 || i % 5 === 0) expect(server.call('JSON.DEL', 'map', `$.${key}`)).toBe(Number(model.delete(key)));
     else server.call('JSON.SET', 'map', `$.${key}`, `"${model.set(key, 'v'.repeat(i % 30)).get(key)}"`);
     if (i % 500 === 0) expect(server.call('JSON.GET', 'map')).toBe(JSON.stringify(Object.fromEntries(model)));
   }
-  expect(server.call('JSON.GET', 'map')).toBe('{}');
+  expect(server.call('JSON.GET', 'map')).toBe('{"stays":"v"}');
   expect(server.call('JSON.DEBUG', 'MEMORY', 'map')).toBeLessThan(256);
 });
 

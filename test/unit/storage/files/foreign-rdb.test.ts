@@ -184,8 +184,14 @@ describe('unknown data is rejected with advice', () => {
       /form 40 are not known \(key 'key 0'\).*aof-use-rdb-preamble no/,
     ],
     ['a form of Redis in a file of Valkey', 'VALKEY080', keyOf(24, value), /form 24 of Valkey are not known/],
-    ['a value of a module', 'REDIS0011', keyOf(7, MODULE), /module type AAAAAAAAA \(key 'key 0'\).*delete such keys/],
+    [
+      'a value of a module',
+      'REDIS0011',
+      keyOf(7, MODULE),
+      /type AAAAAAAAA in version 0 \(key 'key 0'\).*delete such keys/,
+    ],
     ['an array', 'REDIS0014', keyOf(28, value), /type array \(key 'key 0'\).*skip-unknown-types yes/],
+    ['an opcode of Redis Enterprise', 'REDIS0012', (out) => out.byte(107), /opcode 107 is not known.*copy the keys/],
     ['slots on the move', 'VALKEY080', (out) => out.byte(243), /slots were being moved.*Save again/],
   ])('%s', (_, signature, write, message) => {
     const files = fileOf(signature, write);

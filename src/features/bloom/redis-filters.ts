@@ -1,0 +1,99 @@
+/**
+ * Reads the filters that Redis saves. Their layers keep their bits, and with them Redis's hash (redis-hash.ts).
+ *
+ *   | items | layers | options | expansion | layer … |
+ *   layer   | capacity | error rate | hashes | bits per item | bits | 0 | its bytes | items |
+ *
+ * Only the options that real samples have shown are accepted: with a wrong guess a filter would deny its items.
+ */
+import type { ValueSink } from '../../storage/keyspace/data-type.ts';
+import {
+  expectPart,
+  readNumberPart,
+  readStringPart,
+  refuseModuleValue,
+} from '../../storage/keyspace/rdb/module-values.ts';
+import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
+import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import { extentFor, MAX_EXPANSION, MAX_FILTER_BYTES, MAX_HASHES, MAX_LAYERS, type RedisLayer } from './filter-shape.ts';
+import { emptyBytes, filtersOf, PAGE_BYTES, pageLength, ROOT } from './filters.ts';
+
+export const REDIS_FILTER_ID = moduleId('MBbloom--', 4);
+/** These options mean a hash of 64 bits, and sizes that are not rounded to powers of two. */
+const USUAL_OPTIONS = 5;
+const NONSCALING = 8;
+const MAX_CAPACITY = 2 ** 31;
+const NO_BITS = Buffer.alloc(PAGE_BYTES);
+
+/** Throws DamagedRdbError unless `isValid`. */
+export function check(isValid: boolean, what: string): void {
+  if (!isValid) throw new DamagedRdbError(`a Bloom filter has ${what}`);
+}
+
+/** Returns true if a filter can have these layers of Redis. */
+export function areWithinLimits(layers: readonly RedisLayer[]): boolean {
+  const sum = (size: 'capacity' | 'bytes'): number => layers.reduce((total, layer) => total + layer[size], 0);
+  const isSound = ({ capacity, hashes, bytes }: RedisLayer): boolean =>
+    capacity > 0 && bytes > 0 && hashes > 0 && hashes <= MAX_HASHES + MAX_LAYERS;
+  const fits = layers.length <= MAX_LAYERS && sum('capacity') <= MAX_CAPACITY && sum('bytes') <= MAX_FILTER_BYTES;
+  return fits && layers.every(isSound);
+}
+
+/** Yields after each page. Throws ForeignValueError for a filter with other options, or beyond Skein's limits. */
+export function* readRedisFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
+  const [items, count, options, growth] = Array.from({ length: 4 }, () => readNumberPart(from));
+  const refuse = (what: string): never => refuseModuleValue(from, REDIS_FILTER_ID, `a Bloom filter ${what}`);
+  if (options !== USUAL_OPTIONS && options !== USUAL_OPTIONS + NONSCALING) refuse(`has the unknown options ${options}`);
+  check(count > 0, 'no layer');
+  const redisLayers: RedisLayer[] = [];
+  const rows: Buffer[] = [];
+  while (redisLayers.length < count) {
+    const layer = readSizes(from);
+    redisLayers.push(layer);
+    if (readNumberPart(from) !== 0 || !Number.isInteger(layer.bytes)) refuse('has a layer of an unknown form');
+    if (!areWithinLimits(redisLayers)) refuse(`is beyond the limits of 512 MiB and ${MAX_LAYERS} layers`);
+    rows.push(yield* readStringPart(from, layer.bytes));
+    check(rows.at(-1)!.length === layer.bytes, 'a layer of the wrong length');
+    readNumberPart(from);
+  }
+  expectPart(from, 'end');
+  const last = redisLayers.at(-1)!;
+  const expansion = options === USUAL_OPTIONS ? Math.min(growth, MAX_EXPANSION) : 0;
+  const capacity = Math.min(last.capacity * Math.max(expansion, 1), MAX_CAPACITY);
+  const shape = { redisLayers, capacity, expansion, hashes: Math.min(last.hashes + 1, MAX_HASHES) };
+  const extent = extentFor(shape, 0);
+  sink.reserve(emptyBytes(extent));
+  sink.keep({ root: filtersOf(sink.ks).create(shape, Math.min(items, extent.capacity)), encoding: 0 });
+  yield* copyBits(rows, sink);
+}
+
+function readSizes(from: RdbReader): RedisLayer {
+  const skipDouble = (): void => {
+    expectPart(from, 'double');
+    from.double();
+  };
+  const capacity = readNumberPart(from);
+  skipDouble();
+  const hashes = readNumberPart(from);
+  skipDouble();
+  return { capacity, hashes, bytes: readNumberPart(from) / 8 };
+}
+
+/** Copies the layers into the filter's row of bits. A page without a set bit gets no block. */
+function* copyBits(rows: readonly Buffer[], { ks, root, reserve }: ValueSink): Generator<void, void> {
+  const filters = filtersOf(ks);
+  let offset = 0;
+  for (const row of rows) {
+    for (let at = 0; at < row.length; yield) {
+      const [page, start] = [Math.floor(offset / PAGE_BYTES), offset % PAGE_BYTES];
+      const part = row.subarray(at, at + PAGE_BYTES - start);
+      at += part.length;
+      offset += part.length;
+      if (part.equals(NO_BITS.subarray(0, part.length))) continue;
+      reserve(PAGE_BYTES);
+      const block = filters.page(root, page) || filters.addPage(root, page);
+      ks.arena.willChangePart(block, start, part.length);
+      part.copy(ks.arena.bytesOf(block, pageLength(filters.word(root, ROOT.bytes), page)), start);
+    }
+  }
+}

@@ -1,0 +1,48 @@
+/** The option FPHA of JSON.SET: the numbers of each array that has nothing else become numbers of one type. */
+import { JsonError } from '../json-error.ts';
+import type { CheckedText } from './check-text.ts';
+import { CLOSE_ARRAY, COMMA, OPEN_ARRAY, QUOTE, skipString, skipValue } from './compact-text.ts';
+import { type FloatType, floatText, roundTo, WORK_PER_FLOAT } from './float-types.ts';
+import { ConvertedText } from './text-buffer.ts';
+
+const beginsNumber = (byte: number): boolean => byte >= 45 && byte <= 57;
+
+/**
+ * Returns a copy of the text with such arrays rewritten. Between its steps it yields the work that it has done. Throws
+ * JsonError for a number beyond the range of the type, and what `allow` throws for the length of the result.
+ */
+export function* withFloatArrays(
+  { buf, start, end, depth }: CheckedText,
+  type: FloatType,
+  allow: (bytes: number) => void,
+): Generator<number, CheckedText> {
+  const out = new ConvertedText(end - start, allow);
+  let copied = start;
+  for (let at = start; at < end; ) {
+    const from = at;
+    at = buf[at] === QUOTE ? skipString(buf, at, end) : at + 1;
+    if (out.endsStep(at - from)) yield out.takeWork();
+    if (buf[from] !== OPEN_ARRAY || !beginsNumber(buf[at])) continue;
+    let last = from;
+    while (buf[last] !== CLOSE_ARRAY && beginsNumber(buf[last + 1])) {
+      const next = skipValue(buf, last + 1, end);
+      if (out.endsStep(next - last)) yield out.takeWork();
+      last = next;
+    }
+    if (buf[last] !== CLOSE_ARRAY) continue;
+    out.raw(buf, copied, at);
+    while (at < last) {
+      const numberEnd = skipValue(buf, at, end);
+      const number = roundTo(type, Number(buf.toString('latin1', at, numberEnd)));
+      if (!Number.isFinite(number)) throw new JsonError(`ERR value out of range for ${type.name}`);
+      out.ascii(floatText(type, number));
+      if (numberEnd < last) out.byte(COMMA);
+      at = numberEnd + 1;
+      if (out.endsStep(WORK_PER_FLOAT)) yield out.takeWork();
+    }
+    copied = last;
+  }
+  out.raw(buf, copied, end);
+  allow(out.end);
+  return { buf: out.buf, start: 0, end: out.end, depth };
+}

@@ -1,0 +1,84 @@
+/**
+ * The types in which Redis keeps arrays of floating-point numbers. A document is text, so here a number of such a type
+ * is the shortest decimal that the type rounds to it. Only exact operations are used, so that all machines agree.
+ */
+import { formatNumber } from './exact-numbers.ts';
+
+export interface FloatType {
+  /** Its name in errors. */
+  readonly name: string;
+  /** The bits of the significand, with the leading one. */
+  readonly bits: number;
+  /** The exponents of the smallest normal number and of the largest number. */
+  readonly minExponent: number;
+  readonly maxExponent: number;
+}
+
+/** The types by their words in the option FPHA. */
+export const FLOAT_TYPES = {
+  fp16: { name: 'F16', bits: 11, minExponent: -14, maxExponent: 15 },
+  bf16: { name: 'BF16', bits: 8, minExponent: -126, maxExponent: 127 },
+  fp32: { name: 'F32', bits: 24, minExponent: -126, maxExponent: 127 },
+  fp64: { name: 'F64', bits: 53, minExponent: -1022, maxExponent: 1023 },
+} as const satisfies Record<string, FloatType>;
+
+/** Writing a number takes about as long as skipping this many bytes. */
+export const WORK_PER_FLOAT = 128;
+
+const DOUBLE_BIAS = 1023;
+/** A double has these exactly. */
+const POWERS_OF_TEN = Array.from({ length: 23 }, (_, n) => Number(`1e${n}`));
+const scratch = new DataView(new ArrayBuffer(8));
+
+/** Returns the n for which 2^n <= |x| < 2^(n + 1). */
+function exponentOf(x: number): number {
+  scratch.setFloat64(0, x);
+  return ((scratch.getUint16(0) >> 4) & 0x7ff) - DOUBLE_BIAS;
+}
+
+function powerOfTwo(exponent: number): number {
+  scratch.setFloat64(0, 0);
+  scratch.setUint16(0, (exponent + DOUBLE_BIAS) << 4);
+  return scratch.getFloat64(0);
+}
+
+/** Returns the nearest number of the type, with ties to even. It is infinite beyond the range of the type. */
+export function roundTo(type: FloatType, x: number): number {
+  if (type === FLOAT_TYPES.fp64 || x === 0) return x;
+  if (type === FLOAT_TYPES.fp32) return Math.fround(x);
+  const unit = powerOfTwo(Math.max(exponentOf(x), type.minExponent) - type.bits + 1);
+  const units = Math.abs(x) / unit;
+  const nearest = Math.round(units);
+  const size = (nearest - units === 0.5 ? nearest - (nearest % 2) : nearest) * unit;
+  return Math.sign(x) * (exponentOf(size) > type.maxExponent ? Number.POSITIVE_INFINITY : size);
+}
+
+/** Returns the text of `x`, which is a finite number of the type. A whole number keeps all its digits. */
+export function floatText(type: FloatType, x: number): string {
+  if (type === FLOAT_TYPES.fp64 || Number.isSafeInteger(x)) return formatNumber(x);
+  // Arithmetic is several times faster than `toPrecision`, and serves all numbers of usual sizes.
+  if (Math.abs(x) > 1e-12 && !Number.isInteger(x)) {
+    for (let places = 1; places < POWERS_OF_TEN.length; places++) {
+      const short = Math.round(x * POWERS_OF_TEN[places]) / POWERS_OF_TEN[places];
+      if (roundTo(type, short) === x) return formatNumber(short);
+    }
+  }
+  for (let digits = 1; ; digits++) {
+    const short = Number(x.toPrecision(digits));
+    if (roundTo(type, short) === x) return formatNumber(short);
+  }
+}
+
+/** Returns the number that 16 bits of IEEE 754 stand for. Node.js 22 has no function for that. */
+export function halfOf(bits: number): number {
+  const [exponent, fraction] = [(bits >> 10) & 31, bits & 1023];
+  if (exponent === 31) return Number.NaN;
+  const size = exponent === 0 ? fraction * powerOfTwo(-24) : (1024 + fraction) * powerOfTwo(exponent - 25);
+  return bits >> 15 === 0 ? size : -size;
+}
+
+/** Returns the number that the upper 16 bits of a float32 stand for. */
+export function brainFloatOf(bits: number): number {
+  scratch.setUint32(0, bits << 16);
+  return scratch.getFloat32(0);
+}

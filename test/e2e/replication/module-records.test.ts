@@ -1,0 +1,113 @@
+/** What the modules of Redis write into its stream and its append-only files, where that is not what clients send. */
+import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { RdbOutput } from '../../../src/storage/files/rdb/rdb-output.ts';
+import { joined } from '../../support/module-payloads.ts';
+import { frame, type RespClient } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { infoBecomes, infoField } from './scripted-master.ts';
+import { ScriptedReplicas } from './scripted-replicas.ts';
+
+const replicas = new ScriptedReplicas();
+const { servers } = replicas;
+const commandsOf = (...lines: string[]): string[][] => lines.map((line) => line.split(' '));
+
+const JSON_RECORDS = commandsOf(
+  'JSON.SET emptied $ {"a":1}',
+  'JSON.DEL emptied $.a',
+  'JSON.SET big $ 9223372036854775807',
+  'JSON.NUMINCRBY big $ 1',
+  'JSON.SET floats $ [0.123456789,2,3] FPHA FP32',
+  'JSON.ARRPOP floats FORMAT EXPAND $',
+);
+const documents = (client: RespClient) => client.must('JSON.MGET', 'emptied', 'big', 'floats', '.');
+const documentsWith = (emptied: string | null) => [emptied, '-9223372036854775808', '[0.12345679,2.0]'];
+
+test.each([
+  ['7.4.2', '{}'],
+  ['8.8.0', null],
+])(
+  'JSON commands do what they did in Redis %s, also at a replica of the replica and after a restart',
+  async (version, emptied) => {
+    replicas.master.version = version;
+    const { replica, link, client } = await replicas.start({ appendonly: 'yes', 'repl-diskless-sync-delay': 0 });
+    const options = { workers: 1, replicaof: ['127.0.0.1', replica.port] };
+    const last = await (await servers.start({ command: SKEIN, options })).connect();
+    await infoBecomes(last, 'master_link_status', 'up');
+    await link.apply(...JSON_RECORDS);
+    await infoBecomes(last, 'slave_repl_offset', link.offset);
+    expect([await documents(client), await documents(last)]).toEqual([documentsWith(emptied), documentsWith(emptied)]);
+    await client.must('DEBUG', 'LOADAOF');
+    expect(await documents(client)).toEqual(documentsWith(emptied));
+  },
+);
+
+test.each([
+  ['Redis Stack', '7.4.2', ''],
+  ['Redis 8', '8.8.0', '_'],
+])('a replica follows the indexes of %s, and ignores records about those that it lacks', async (_, version, prefix) => {
+  replicas.master.version = version;
+  const { link, client } = await replicas.start();
+  const records = commandsOf(
+    'FT._CREATEIFNX shoes PREFIX 1 shoe: SCHEMA t TEXT',
+    'FT._CREATEIFNX shoes SCHEMA other TAG',
+    'FT._ALTERIFNX shoes SCHEMA ADD size NUMERIC',
+    'FT._ALTERIFNX shoes SKIPINITIALSCAN SCHEMA ADD size NUMERIC',
+    'FT._ALIASADDIFNX boots shoes',
+    'FT._ALIASADDIFNX boots shoes',
+    ...['FT._ALIASADDIFNX gone shoes', 'FT._ALIASDELIFX gone', 'FT._ALIASDELIFX gone'],
+    ...['FT._CREATEIFNX hats SCHEMA t TEXT', 'FT.ALIASUPDATE passed hats', 'FT.ALIASUPDATE passed shoes'],
+    ...['FT._DROPINDEXIFX hats', 'FT._CREATEIFNX hats SCHEMA t TEXT', 'FT._DROPIFX hats KEEPDOCS'],
+    ...['FT._ALTERIFNX none SCHEMA ADD t TEXT', 'FT._ALIASADDIFNX a none', 'FT.ALIASUPDATE a none'],
+    'FT._DROPINDEXIFX none DD',
+  );
+  await link.apply(
+    ['HSET', 'shoe:1', 't', 'red', 'size', 9],
+    ...records.map(([name, ...rest]) => [prefix + name, ...rest]),
+  );
+  expect(await infoField(client, 'master_apply_error')).toBeUndefined();
+  const expected = [
+    commandsOf(
+      'FT.CREATE shoes PREFIX 1 shoe: SCHEMA t TEXT size NUMERIC',
+      'FT.ALIASADD boots shoes',
+      'FT.ALIASADD passed shoes',
+    ),
+  ];
+  expect(await client.must('FT._LIST', 'WITHCODE')).toEqual(expected);
+  expect(await client.must('FT.SEARCH', 'boots', 'red @size:[9 9]', 'NOCONTENT')).toEqual([1, 'shoe:1']);
+  expect(String(await client.callRaw([`${prefix}FT._DROPINDEXIFX`, 'shoes']))).toMatch(/unknown command.*each other/);
+});
+
+/** Returns an RDB file of Redis 8.8 whose key `saved` has the document {"v":[0.1]}, in CBOR with a typed array. */
+function fileWithCbor(): Buffer {
+  const pieces: Buffer[] = [];
+  const output = new RdbOutput({ write: (bytes) => void pieces.push(Buffer.from(bytes)) }, false, true);
+  const entry = joined('07 05', Buffer.from('saved'), '8145e25238df912c04 05 0a a1 6176 d855 44 cdcccc3d 00');
+  output.aux('redis-ver', '8.8.0');
+  output.selectDb(0, 1, 0);
+  output.out.raw(entry, 0, entry.length);
+  output.end();
+  return Buffer.concat(pieces);
+}
+
+test.each(['disabled', 'swapdb'])('documents in CBOR come with a snapshot: repl-diskless-load %s', async (mode) => {
+  const { client } = await replicas.start({ 'repl-diskless-load': mode }, fileWithCbor());
+  expect(await client.must('JSON.GET', 'saved')).toBe('{"v":[0.1]}');
+});
+
+test('the append-only files of Redis 8 are taken over', async () => {
+  const directory = mkdtempSync(join((await replicas.start()).replica.directory, 'redis-'));
+  const records = [...JSON_RECORDS, ...commandsOf('_FT._CREATEIFNX shoes SCHEMA t TEXT')];
+  const files = {
+    'appendonly.aof.manifest':
+      'file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n',
+    'appendonly.aof.1.base.rdb': fileWithCbor(),
+    'appendonly.aof.1.incr.aof': Buffer.concat(records.map(frame)),
+  };
+  mkdirSync(join(directory, 'appendonlydir'));
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, 'appendonlydir', name), content);
+  const client = await (await servers.start({ command: SKEIN, directory, options: { appendonly: 'yes' } })).connect();
+  expect([await documents(client), await client.must('FT._LIST')]).toEqual([documentsWith(null), ['shoes']]);
+  expect(await client.must('JSON.GET', 'saved')).toBe('{"v":[0.1]}');
+});

@@ -1,0 +1,123 @@
+/** The filters that Redis saves: two real samples, and larger ones from a plain model that agrees with the first. */
+import { expect, test } from 'vitest';
+import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
+import { joined, longLength, sealed, TAIL_BYTES } from '../../../support/module-payloads.ts';
+import { BloomServer, items, ones, restoreDamaged } from './bloom-server.ts';
+
+/** The type of a module's value, and the id of MBbloom-- in version 4. */
+const HEAD = '07 813016e5a289bef804';
+/** Redis's documentation of BF.SCANDUMP shows these bits after BF.RESERVE bf 0.1 10 and BF.ADD bf item1. */
+const DOCUMENTED_BITS = '0108008000042000';
+/** What follows the id in a payload from a public bug report. The filter has the default sizes and one item. */
+const REPORTED = joined(
+  '0201 0201 0205 0202 024064 047b14ae47e17a743f 0208 04e9862fb2350e2640 024480 0200',
+  '05c3334090 010000e024000001e0002d0002e00009e007000004e000100008e000090010e000090020e000090040e000090080c009010000',
+  '0201 00',
+);
+
+const MULTIPLIER = 0xc6a4a7935bd1e995n;
+const low64 = (n: bigint): bigint => BigInt.asUintN(64, n);
+const mixed = (n: bigint): bigint => n ^ (n >> 47n);
+
+function murmur(item: Buffer, seed: bigint): bigint {
+  let hash = seed ^ low64(BigInt(item.length) * MULTIPLIER);
+  for (let at = 0; at < item.length; at += 8) {
+    const word = Buffer.concat([item.subarray(at, at + 8)], 8).readBigUInt64LE();
+    const isWhole = at + 8 <= item.length;
+    hash = low64((hash ^ (isWhole ? low64(mixed(low64(word * MULTIPLIER)) * MULTIPLIER) : word)) * MULTIPLIER);
+  }
+  return mixed(low64(mixed(hash) * MULTIPLIER));
+}
+
+interface Layer {
+  readonly capacity: number;
+  readonly hashes: number;
+  readonly bytes: number;
+  readonly added: readonly string[];
+}
+
+function bitsOf({ hashes, bytes, added }: Layer): Buffer {
+  const row = Buffer.alloc(bytes);
+  for (const item of added) {
+    const first = murmur(Buffer.from(item), MULTIPLIER);
+    const step = murmur(Buffer.from(item), first);
+    for (let i = 0n; i < hashes; i++) {
+      const bit = Number(low64(first + i * step) % BigInt(8 * bytes));
+      row[bit >> 3] |= 1 << (bit & 7);
+    }
+  }
+  return row;
+}
+
+function bodyOf(layers: readonly Layer[], options = 5): Buffer {
+  const numbers = (...all: number[]): string => all.map((n) => `02${longLength(n)}`).join('');
+  const double = '04 0000000000000000';
+  const count = layers.reduce((sum, { added }) => sum + added.length, 0);
+  const parts = layers.flatMap((layer) => [
+    ...[numbers(layer.capacity), double, numbers(layer.hashes), double, numbers(8 * layer.bytes, 0)],
+    ...[`05${longLength(layer.bytes)}`, bitsOf(layer), numbers(layer.added.length)],
+  ]);
+  return joined(HEAD, numbers(count, layers.length, options, 2), ...parts, '00');
+}
+
+const DOCUMENTED: Layer = { capacity: 10, hashes: 5, bytes: 8, added: ['item1'] };
+/** The second layer begins within a page, and goes on in the next ones. */
+const GROWN: Layer[] = [
+  { capacity: 1000, hashes: 8, bytes: 1384, added: items(1000, 'a rather long first item') },
+  { capacity: 2000, hashes: 9, bytes: 40_008, added: items(1500, 'second') },
+];
+
+test('an item sets the bits that it sets in Redis', () => {
+  expect(bitsOf(DOCUMENTED).toString('hex')).toBe(DOCUMENTED_BITS);
+  const server = new BloomServer();
+  server.call('RESTORE f 0', sealed(bodyOf([{ ...DOCUMENTED, added: [] }])));
+  expect([server.call('BF.ADD f item1'), server.call('BF.MEXISTS f item1 item2')]).toEqual([1, [1, 0]]);
+  expect(server.dump('f').toString('hex')).toContain(DOCUMENTED_BITS);
+});
+
+test('a real payload loads with its sizes', () => {
+  const server = new BloomServer();
+  expect(server.call('RESTORE f 0', sealed(HEAD, REPORTED))).toBe('OK');
+  expect(server.call('BF.INFO f')).toEqual([
+    ...['Capacity', 100, 'Size', 144, 'Number of filters', 1, 'Number of items inserted', 1, 'Expansion rate', 2],
+  ]);
+});
+
+test('a filter keeps its items while it grows, moves in memory and is saved, and gives all memory back', () => {
+  const server = new BloomServer({ journalled: false });
+  const [ks] = server.access.spaces;
+  server.call('SET other 1');
+  const before = server.liveBytes();
+  const all = [...GROWN.flatMap(({ added }) => added), ...items(5000, 'new')];
+  server.call('RESTORE f 0', sealed(bodyOf(GROWN)));
+  expect(ones(server.call('BF.MEXISTS f', ...all.slice(0, 2500)))).toBe(2500);
+  server.call('BF.MADD f', ...all.slice(0, 2800));
+  server.call('RESTORE g 0', server.dump('f'));
+  ks.arena.isInSparseSlab = (block) => ks.arena.blockBytes(block) <= 16384;
+  for (const pass = new DefragPass(ks); pass.step(3); );
+  for (const key of ['f', 'g']) server.call(`BF.MADD ${key}`, ...all);
+  expect(server.dump('g').equals(server.dump('f'))).toBe(true);
+  expect([server.call('BF.INFO f FILTERS'), server.call('BF.INFO f CAPACITY')]).toEqual([[4], [15_000]]);
+  expect(ones(server.call('BF.MEXISTS f', ...all))).toBe(all.length);
+  expect(ones(server.call('BF.MEXISTS f', ...items(5000, 'other')))).toBeLessThan(80);
+  server.call('DEL g');
+  expect(server.call('MEMORY USAGE f')).toBeCloseTo(server.liveBytes() - before, -3);
+  server.call('DEL f');
+  expect(server.liveBytes()).toBe(before);
+});
+
+test('a filter that does not scale is full at its capacity, and unknown options are refused', () => {
+  const server = new BloomServer();
+  const small = { ...DOCUMENTED, capacity: 2 };
+  server.call('RESTORE f 0', sealed(bodyOf([small], 13)));
+  expect(server.call('BF.MADD f item1 a b')).toEqual([0, 1, '-ERR non scaling filter is full']);
+  // Without this option, the hash has 32 bits.
+  expect(server.call('RESTORE g 0', sealed(bodyOf([small], 1)))).toMatch(/^-ERR Bad data/);
+});
+
+test('each damaged byte is refused, or gives a filter that works, and no memory is lost', () => {
+  const server = new BloomServer({ journalled: false });
+  server.call('RESTORE f 0', sealed(bodyOf([DOCUMENTED, DOCUMENTED])));
+  restoreDamaged(server, joined(HEAD, REPORTED));
+  restoreDamaged(server, server.dump('f').subarray(0, -TAIL_BYTES));
+});

@@ -1,0 +1,41 @@
+/** The rounding of FPHA, and the texts of numbers of 16 and 32 bits. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import {
+  brainFloatOf,
+  FLOAT_TYPES,
+  floatText,
+  halfOf,
+  roundTo,
+} from '../../../../src/features/json/text/float-types.ts';
+
+test.each([
+  ['fp16', halfOf, 0x7bff],
+  ['bf16', brainFloatOf, 0x7f7f],
+] as const)(
+  'each number of %s has a text that gives it back, and a tie goes to the even one',
+  (name, numberOf, last) => {
+    const type = FLOAT_TYPES[name];
+    const wrong: number[] = [];
+    for (let bits = 1; bits <= last; bits++) {
+      const [below, x] = [numberOf(bits - 1), numberOf(bits)];
+      const tie = (below + x) / 2;
+      const found = [Number(floatText(type, x)), -x, tie, tie * (1 + 2 ** -40), tie * (1 - 2 ** -40)];
+      const expected = [x, numberOf(bits + 0x8000), bits % 2 === 0 ? x : below, x, below];
+      if (found.some((one, i) => roundTo(type, one) !== expected[i])) wrong.push(bits);
+    }
+    expect(wrong).toEqual([]);
+    const halfway = numberOf(last) + (numberOf(last) - numberOf(last - 1)) / 2;
+    expect([halfway * (1 - 2 ** -40), halfway].map((x) => roundTo(type, x))).toEqual([numberOf(last), Infinity]);
+  },
+);
+
+test('a number of 32 bits has a text that gives it back, and none with a digit less does', () => {
+  const property = fc.property(fc.float({ noNaN: true, noDefaultInfinity: true }), (x) => {
+    const short = Number(floatText(FLOAT_TYPES.fp32, x));
+    expect(Math.fround(short)).toBe(x);
+    const digits = short.toExponential().replace(/e.*|\D/g, '').length;
+    if (digits > 1 && !Number.isSafeInteger(x)) expect(Math.fround(Number(x.toPrecision(digits - 1)))).not.toBe(x);
+  });
+  fc.assert(property, { numRuns: 2000 });
+});
