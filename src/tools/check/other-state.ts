@@ -11,6 +11,7 @@ import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { catalogOf } from '../../features/search/definitions/catalog.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
+import { describeIndexes } from './described-indexes.ts';
 
 type Words = readonly string[];
 
@@ -38,6 +39,13 @@ export interface Items {
   readonly isExact: boolean;
 }
 
+/** The items of another server, as far as Skein can create them. */
+export interface DescribedItems {
+  readonly commands: ReadonlyMap<string, readonly Words[]>;
+  /** What is missing from `commands`, and why. */
+  readonly problems: readonly string[];
+}
+
 export interface StateKind {
   /** Its word in --accept-missing. */
   readonly name: string;
@@ -46,6 +54,16 @@ export interface StateKind {
   readonly changedBy: readonly string[];
   /** Returns null if the server does not show its items. */
   read(server: AskedServer): Promise<Items | null>;
+  /**
+   * Makes the commands for Skein from what another server tells of the items whose `names` it has shown. `atTarget` is
+   * what the Skein has so far. `aliases` are further names that the operator has given, or null.
+   */
+  describe?(
+    server: AskedServer,
+    names: readonly string[],
+    atTarget: Items['commands'],
+    aliases: readonly string[] | null,
+  ): Promise<DescribedItems>;
   /**
    * Returns the command that deletes an item. A kind without it is no part of the data: it is compared, but never
    * copied or deleted.
@@ -102,6 +120,7 @@ const INDEXES: StateKind = {
     const isHidden = count === undefined ? reply.kind === 'error' && !isUnknown(reply) : +count > reply.items.length;
     return isHidden ? null : { commands: new Map(textsOf(reply).map((name) => [name, []])), isExact: false };
   },
+  describe: describeIndexes,
   removal: (name) => ['FT.DROPINDEX', name],
   stored({ store }) {
     const { entries, errors } = catalogOf(store);
@@ -109,7 +128,7 @@ const INDEXES: StateKind = {
   },
   isExported: false,
   advice:
-    'Indexes move only between servers of Skein that allow FT._LIST WITHCODE. Create them, and their aliases, again afterwards.',
+    'Indexes move only to a Skein that allows FT._LIST WITHCODE and has their options. Create the others, and their aliases, afterwards.',
 };
 
 /** Only some servers write these rules. */

@@ -9,8 +9,8 @@ const BYTES_BEFORE_THREADS = 1 << 20;
 
 /** The arguments of `PayloadInspector.fingerprint`. */
 export type FingerprintRequest = readonly [payload: string, nowMs: number, isPlain: boolean];
-/** Its result, or the message of its PayloadError. */
-export type Fingerprint = string | null | { errorText: string };
+/** Its result, or what its PayloadError says. */
+export type Fingerprint = string | null | { errorText: string; foreignType: string | null };
 
 let inspector: PayloadInspector | undefined;
 
@@ -24,7 +24,7 @@ export function runFingerprintTask(requests: readonly FingerprintRequest[]): Fin
       return ownInspector().fingerprint(...request);
     } catch (error) {
       if (!(error instanceof PayloadError)) throw error;
-      return { errorText: error.message };
+      return { errorText: error.message, foreignType: error.foreignType };
     }
   });
 }

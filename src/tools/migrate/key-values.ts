@@ -1,10 +1,11 @@
 /** Reads keys at both servers, and decides whether they are equal. */
+import { quoteWord } from '../../config/settings-words.ts';
 import { STREAM_TYPE } from '../../storage/keyspace/data-types/stream-type.ts';
 import { MAX_EXPIRY_MS } from '../../storage/keyspace/entry.ts';
 import { type Fingerprint, Fingerprints, ownInspector } from './fingerprints.ts';
 import { keyName, type Omissions } from './omissions.ts';
 import { foreignTypeOf, formOf, hasSameBytes, PayloadError } from './payload-inspector.ts';
-import { type KeyBatch, MigrateError, type Peer } from './peer.ts';
+import { type KeyBatch, MigrateError, type Peer, type Words } from './peer.ts';
 
 /** The replies to one batch of DUMPs lie in the memory of the source, which must not run short of it. */
 const BATCH_BYTES = 8 << 20;
@@ -26,15 +27,23 @@ export class KeyValues {
   readonly source: Peer;
   readonly target: Peer;
   readonly omissions: Omissions;
+  readonly aliases: readonly string[] | null;
   private readonly inspector = ownInspector();
   private readonly fingerprints = new Fingerprints();
   /** How far the later of the servers' clocks is ahead of this machine's, in ms. */
   private readonly clockLeadMs: number;
 
-  constructor(source: Peer, target: Peer, omissions: Omissions, clockLeadMs: number) {
+  constructor(
+    source: Peer,
+    target: Peer,
+    omissions: Omissions,
+    clockLeadMs: number,
+    aliases: readonly string[] | null,
+  ) {
     this.source = source;
     this.target = target;
     this.omissions = omissions;
+    this.aliases = aliases;
     this.clockLeadMs = clockLeadMs;
   }
 
@@ -98,7 +107,9 @@ export class KeyValues {
       const contents = values.flatMap((value) => {
         const fingerprint = fingerprints.next().value as Fingerprint;
         if (typeof fingerprint === 'string') return `${expiryOf(value)} ${fingerprint}`;
-        if (fingerprint !== null) throw unreadable(batch.db, key, fingerprint.errorText);
+        if (fingerprint === null) return [];
+        if (fingerprint.foreignType === null) throw unreadable(batch.db, key, fingerprint.errorText);
+        this.omissions.recordUnknown(batch.db, key, `${fingerprint.foreignType}: ${fingerprint.errorText}`);
         return [];
       });
       if (contents[0] !== contents[1]) different.add(key);
@@ -113,8 +124,27 @@ export class KeyValues {
     return keys.filter((_, i) => counts[i].text === '0');
   }
 
+  /** Gives the target the source's values of the keys of a part of `split`. Only those that `isWanted` are copied. */
+  async copy(batch: KeyBatch, isWanted: (value: Value | null) => boolean = () => true): Promise<void> {
+    const { target } = this;
+    const { db, keys } = batch;
+    const commands = (await this.atSource(batch)).flatMap((value, i): Words[] => {
+      if (!isWanted(value)) return [];
+      if (value === null) return [['DEL', keys[i]]];
+      return [['RESTORE', keys[i], value.expiry, this.payloadForTarget(db, keys[i], value), 'REPLACE', 'ABSTTL']];
+    });
+    await target.select(db);
+    for (const [i, reply] of (await target.tryWrites(commands)).entries()) {
+      if (reply.kind !== 'error') continue;
+      const [name, key] = commands[i];
+      // A server may refuse a hash whose fields have all expired on the way. Then nothing is missing.
+      if ((await this.differing({ db, keys: [key] })).length === 0) continue;
+      throw target.refusal(`${name} of ${quoteWord(key)}`, reply);
+    }
+  }
+
   /** Returns the payload that the target can restore. */
-  payloadForTarget(db: number, key: string, { payload }: Value): string {
+  private payloadForTarget(db: number, key: string, { payload }: Value): string {
     return this.target.isSkein ? payload : named(db, key, () => this.inspector.convert(payload, this.target.dialect));
   }
 

@@ -11,7 +11,7 @@ const KIND_NAMES = OTHER_STATE.map(({ name }) => name);
 export const MIGRATE_USAGE = `Usage: skein migrate --from <url> [--to <url>] [options]    Move into Skein
        skein migrate --to <url> [--from <url>] [options]    Move out of Skein
 
-Moves all databases and functions between Skein and Redis or Valkey (7.0 or later), and between two of Skein also the search
+Moves all databases and functions between Skein and Redis or Valkey (7.0 or later), and into Skein also the search
 indexes. It looks at both servers and reports, copies, and compares.
 It hands over only when told. It never changes the data of the source.
 
@@ -26,6 +26,7 @@ Passwords can also come from SKEIN_FROM_PASSWORD and SKEIN_TO_PASSWORD; then red
   --accept-losses       Move keys without what the target cannot hold, such as expiry times of hash fields, and list them
   --accept-missing <kinds>
                         Go on although the target lacks some of these, and list them: ${KIND_NAMES.join(',')}
+  --aliases <names>     The aliases of the source's indexes, with commas, or '' if it has none. Redis before 8.10 cannot list them
   --method <name>       replica: the target follows the source, and the pause is short. scan: SCAN, DUMP and RESTORE, and the
                         pause lasts while all keys are compared. Default: replica if both servers allow it
   --source-address <host:port>
@@ -56,6 +57,8 @@ export interface MigrateOptions {
   readonly acceptsLosses: boolean;
   /** The names of kinds in OTHER_STATE. */
   readonly acceptedMissing: readonly string[];
+  /** Byte strings, or null without the option. */
+  readonly aliases: readonly string[] | null;
   readonly method: Method | null;
   readonly sourceAddress: { host: string; port: number } | null;
 }
@@ -66,6 +69,7 @@ const OPTIONS = {
   from: TEXT,
   to: TEXT,
   method: TEXT,
+  aliases: TEXT,
   'source-address': TEXT,
   cacert: TEXT,
   cert: TEXT,
@@ -100,6 +104,7 @@ export function parseMigrateOptions(args: readonly string[], env: NodeJS.Process
     skipsUnknownTypes: values['skip-unknown-types'] === true,
     acceptsLosses: values['accept-losses'] === true,
     acceptedMissing: parseKinds(values['accept-missing']),
+    aliases: values.aliases?.split(',').filter(Boolean).map(toByteString) ?? null,
     method,
     sourceAddress: values['source-address'] === undefined ? null : hostAndPort(values['source-address']),
   };

@@ -55,6 +55,13 @@ export class Omissions {
     else this.missing.set(kind, { sentence, names: quoted.map((name) => `${kind.title[0]} ${name}`) });
   }
 
+  /** Notes what cannot move of a kind, as texts that name the items and say why. */
+  recordProblems(kind: StateKind, problems: readonly string[]): void {
+    const sentence = `Of the ${kind.title[1]} of the source, the target would lack: ${examples(problems)}.`;
+    if (problems.length === 0) this.missing.delete(kind);
+    else this.missing.set(kind, { sentence, names: problems });
+  }
+
   /** Notes that a server does not show the items of a kind, so that any of them may be missing. */
   recordHidden(kind: StateKind, role: 'source' | 'target'): void {
     const names = [`any ${kind.title[1]}: the ${role} does not show them`];

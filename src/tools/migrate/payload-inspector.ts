@@ -9,6 +9,7 @@ import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { isForeignRdbType, skipForeignValue } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { isLossyIn, isPayload, PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import { isValkeyVersion, RDB_TYPE, rdbTypeOf } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { ForeignValueError } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../../storage/keyspace/value-digest.ts';
 import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
@@ -22,7 +23,10 @@ const BLOCKS_PER_STEP = 4096;
 const RICH_FORMS: readonly number[] = [RDB_TYPE.hashWithExpiries, RDB_TYPE.hashOfValkey, RDB_TYPE.streamListpacks5];
 
 /** A payload is damaged, of a later version, or too large for this machine. */
-export class PayloadError extends Error {}
+export class PayloadError extends Error {
+  /** The type of a value that may be sound, but has something which Skein lacks. */
+  foreignType: string | null = null;
+}
 
 /** Returns the RDB_TYPE of a payload, which is a byte string. */
 export function formOf(payload: string): number {
@@ -141,10 +145,12 @@ export class PayloadInspector {
       throw new PayloadError('its version is not known, or its checksum is wrong');
     const from = readerOf(bytes);
     const outcome = value.read(formOf(payload), from);
-    if (outcome !== READ.ok)
-      throw new PayloadError(
-        outcome === READ.outOfMemory ? 'this machine has too little memory' : value.damage!.message,
-      );
+    if (outcome === READ.outOfMemory) throw new PayloadError('this machine has too little memory');
+    if (outcome !== READ.ok) {
+      const error = new PayloadError(value.damage!.message);
+      if (value.damage instanceof ForeignValueError) error.foreignType = value.damage.type;
+      throw error;
+    }
     const hash = ks.hasher.hash(KEY, 0, KEY.length);
     const h =
       value.type === TYPE_STRING

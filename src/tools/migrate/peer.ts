@@ -30,6 +30,8 @@ export class Peer {
   facts: InfoFields = new Map();
   /** What the server can read. */
   dialect: Dialect = DIALECTS['redis-7'];
+  /** True while the server is a replica that refuses the writes of clients. */
+  isReadOnly = false;
   private readonly link: ServerLink;
   private readonly secrets: readonly string[];
   private db = 0;
@@ -111,9 +113,30 @@ export class Peer {
     return replies;
   }
 
+  /**
+   * Works like `tryAll`, also at a server that `isReadOnly`. That is lifted and restored in the same write, so it is
+   * restored even if this program is killed.
+   */
+  async tryWrites(commands: readonly Words[]): Promise<Reply[]> {
+    if (!this.isReadOnly || commands.length === 0) return this.tryAll(commands);
+    const readOnly = (word: string): Words => ['CONFIG', 'SET', 'replica-read-only', word];
+    const replies = await this.tryAll([readOnly('no'), ...commands, readOnly('yes')]);
+    for (const reply of [replies.shift()!, replies.pop()!])
+      if (reply.kind === 'error') throw this.refusal('CONFIG', reply);
+    return replies;
+  }
+
   /** Works like `tryAll`, but throws at an error reply. */
   async askAll(commands: readonly Words[]): Promise<Reply[]> {
-    const replies = await this.tryAll(commands);
+    return this.withoutErrors(commands, await this.tryAll(commands));
+  }
+
+  /** Works like `tryWrites`, but throws at an error reply. */
+  async writeAll(commands: readonly Words[]): Promise<void> {
+    this.withoutErrors(commands, await this.tryWrites(commands));
+  }
+
+  private withoutErrors(commands: readonly Words[], replies: Reply[]): Reply[] {
     const failed = replies.findIndex(({ kind }) => kind === 'error');
     if (failed >= 0) throw this.refusal(commands[failed][0], replies[failed]);
     return replies;

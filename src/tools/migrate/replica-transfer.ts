@@ -5,12 +5,14 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
+import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
 import type { KeyValues } from './key-values.ts';
 import { counted, say, showBar } from './migrate-screen.ts';
+import { formOf } from './payload-inspector.ts';
 import { type KeyBatch, MigrateError } from './peer.ts';
 import type { ReplicaPlan } from './replica-plan.ts';
-import { compareState } from './state-transfer.ts';
+import { compareState, copyState } from './state-transfer.ts';
 import { differenceText, refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 
 const POLL_MS = 20;
@@ -39,8 +41,11 @@ export class ReplicaTransfer implements Transfer {
   async prepare(): Promise<void> {
     await this.follow();
     say('The target follows the source.');
+    const { target } = this.values;
+    target.isReadOnly = (await target.setting('replica-read-only')) !== 'no';
+    await copyState(this.values, true);
     await this.recordDialect();
-    this.refuseEvictions = await watchEvictions(this.values.target);
+    this.refuseEvictions = await watchEvictions(target);
     const keys = await this.compareAll();
     await this.compareSuspects();
     const rest = `Only ${differenceText(this.suspects)} differed, perhaps by writes on their way. The hand-over compares them again.`;
@@ -49,10 +54,24 @@ export class ReplicaTransfer implements Transfer {
 
   async complete(): Promise<void> {
     await this.compareSuspects();
+    if (!this.values.source.isSkein) await this.copyModuleValues();
     refuseDifferences(this.suspects);
+    await copyState(this.values, true);
     await compareState(this.values);
     await this.refuseEvictions();
     await this.refuseFullTarget();
+  }
+
+  /**
+   * A command of a module does not give the same bytes in Skein: the digits of JSON, the rounding of vectors and the
+   * bits of a new Bloom filter differ. So those that were written during the copy are taken from the source again.
+   */
+  private async copyModuleValues(): Promise<void> {
+    const { values } = this;
+    for (const batch of this.suspects)
+      for (const part of await values.split(batch))
+        await values.copy(part, (value) => value !== null && formOf(value.payload) === RDB_TYPE.moduleValue);
+    await this.compareSuspects();
   }
 
   /** A replica ignores maxmemory. As a master it would at once evict what is too much, or refuse writes. */

@@ -50,7 +50,7 @@ async function migrate(options: MigrateOptions): Promise<void> {
   showLines('Servers', [`Source: ${await describeServer(source)}`, `Target: ${await describeServer(target)}`]);
   refuse(await unfitServers(source, target));
   const leads = [await clockLeadMs(source), await clockLeadMs(target)];
-  const values = new KeyValues(source, target, new Omissions(options), Math.max(...leads));
+  const values = new KeyValues(source, target, new Omissions(options), Math.max(...leads), options.aliases);
   showSentences('Notes', await notesForOperator(source, target, Math.abs(leads[0] - leads[1])));
   const transfer = await chooseTransfer(values, options);
   if (options.onlyChecks) {

@@ -2,10 +2,8 @@
  * Moves the data by SCAN, DUMP and RESTORE, which cloud providers and Raft groups allow. Nothing tells it what changes
  * meanwhile. So it copies all keys once, and during the pause compares them all and copies again those that differ.
  */
-import { quoteWord } from '../../config/settings-words.ts';
 import type { KeyValues } from './key-values.ts';
 import { counted, say } from './migrate-screen.ts';
-import type { KeyBatch, Words } from './peer.ts';
 import { compareState, copyState } from './state-transfer.ts';
 import { refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 
@@ -30,7 +28,7 @@ export class ScanTransfer implements Transfer {
     await copyState(this.values);
     let keys = 0;
     for await (const batch of source.scan('Copying')) {
-      for (const part of await this.values.split(batch)) await this.copy(part);
+      for (const part of await this.values.split(batch)) await this.values.copy(part);
       keys += batch.keys.length;
     }
     say(`Copied ${counted(keys, 'keys')}.`);
@@ -50,7 +48,7 @@ export class ScanTransfer implements Transfer {
       for (const part of await values.split(batch)) {
         const stale = { db: part.db, keys: await values.differing(part, true) };
         if (stale.keys.length === 0) continue;
-        await this.copy(stale);
+        await values.copy(stale);
         refuseDifferences([{ db: part.db, keys: await values.differing(stale) }]);
         renewed += stale.keys.length;
       }
@@ -64,22 +62,4 @@ export class ScanTransfer implements Transfer {
   }
 
   async release(): Promise<void> {}
-
-  private async copy(batch: KeyBatch): Promise<void> {
-    const { values } = this;
-    const { target } = values;
-    const { db, keys } = batch;
-    const commands = (await values.atSource(batch)).map((value, i): Words => {
-      if (value === null) return ['DEL', keys[i]];
-      return ['RESTORE', keys[i], value.expiry, values.payloadForTarget(db, keys[i], value), 'REPLACE', 'ABSTTL'];
-    });
-    await target.select(db);
-    const replies = await target.tryAll(commands);
-    for (const [i, reply] of replies.entries()) {
-      if (reply.kind !== 'error') continue;
-      // A server may refuse a hash whose fields have all expired on the way. Then nothing is missing.
-      if ((await values.differing({ db, keys: [keys[i]] })).length === 0) continue;
-      throw target.refusal(`${commands[i][0]} of ${quoteWord(keys[i])}`, reply);
-    }
-  }
 }

@@ -3,7 +3,7 @@ import { humanBytes } from '../../engine/stats/human-bytes.ts';
 import { MODULES } from '../../engine/stats/modules.ts';
 import { FEATURES } from '../../features/list.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
-import { DATA_TYPES } from '../../storage/keyspace/data-type-table.ts';
+import { DATA_TYPES, moduleIdsOf } from '../../storage/keyspace/data-type-table.ts';
 import { moduleName } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import type { KeyValues } from './key-values.ts';
 import type { MigrateOptions } from './migrate-options.ts';
@@ -106,7 +106,7 @@ export async function unfitTarget(
  */
 export async function surveyKeys(values: KeyValues): Promise<string[]> {
   const { source, target, omissions } = values;
-  const readable = DATA_TYPES.flatMap((type) => (type !== undefined && isFormShared(source, type) ? type.name : []));
+  const readable = DATA_TYPES.flatMap((type) => (type !== undefined && readsFormOf(source, type) ? type.name : []));
   const known = new Set(['none', 'string', ...readable]);
   const lacking = await typesLackingAt(target);
   const stranded: string[] = [];
@@ -125,7 +125,12 @@ export async function surveyKeys(values: KeyValues): Promise<string[]> {
   return [`The target cannot read the type of ${counted(stranded.length, 'keys')}: ${examples(stranded)}.`];
 }
 
-/** Returns false if this server writes values with the type's name in another form than Skein does. */
+/** Returns true if Skein reads a form in which this server writes values with the type's name. */
+function readsFormOf(peer: Peer, type: DataType): boolean {
+  return isFormShared(peer, type) || moduleIdsOf(type).some((id) => moduleName(id) === type.name);
+}
+
+/** Returns false if this server does not know the form in which Skein writes values with the type's name. */
 function isFormShared(peer: Peer, { name, moduleId }: DataType): boolean {
   return peer.isSkein || moduleId === undefined || moduleName(moduleId) === name;
 }
@@ -147,6 +152,10 @@ async function typesLackingAt(target: Peer): Promise<Set<string>> {
 /** Returns sentences about what does not move with the data. `skewMs` is the difference between the clocks. */
 export async function notesForOperator(source: Peer, target: Peer, skewMs: number): Promise<string[]> {
   const notes = [...(await moduleNotes(source, target)), ...(await settingNotes(source, target))];
+  if (!source.isSkein && Number((await source.tryAsk('FT._LIST'))?.items.length) > 0)
+    notes.push(
+      'The source does not show the options TEMPORARY and PHONETIC of its indexes, and may not show EF_RUNTIME and EPSILON. Indexes move without them.',
+    );
   const scripts = Number(source.facts.get('number_of_cached_scripts'));
   if (scripts > 0)
     notes.push(
@@ -172,7 +181,7 @@ async function moduleNotes(source: Peer, target: Peer): Promise<string[]> {
   const specs = (await target.tryAsk('COMMAND', 'INFO', 'ping', ...used))?.items.slice(1);
   // These come from this program and from the members of a Raft group, not from clients.
   const isOwn = (name: string): boolean =>
-    ['client|no-touch', 'ft._list'].includes(name) || name.startsWith('cluster|raft');
+    ['client|no-touch', 'ft._list', 'ft.aliaslist', 'ft.syndump'].includes(name) || name.startsWith('cluster|raft');
   const missing = used.filter((name, i) => specs?.[i].kind === 'nil' && !isOwn(name));
   if (missing.length > 0)
     notes.push(`Clients of the source use commands that the target lacks: ${missing.sort().join(', ')}.`);

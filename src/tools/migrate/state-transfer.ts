@@ -10,6 +10,8 @@ export interface Ends {
   readonly source: Peer;
   readonly target: Peer;
   readonly omissions: Omissions;
+  /** The aliases of indexes that the operator has named, or null. */
+  readonly aliases: readonly string[] | null;
 }
 
 /** A kind that both servers show exactly, and that can be copied. */
@@ -17,6 +19,8 @@ interface MovingKind {
   readonly kind: StateKind;
   readonly wanted: Items['commands'];
   readonly present: Items['commands'];
+  /** True if `wanted` was made from what another server says of its items. Its snapshots do not bring them. */
+  readonly isDescribed: boolean;
   removal(name: string): readonly string[];
 }
 
@@ -28,7 +32,7 @@ function unmatched(items: Items['commands'], other: Items['commands'] | undefine
 /**
  * Reads all kinds at both servers. Returns those that move, and notes as omissions what the target lacks of the others.
  */
-export async function surveyState({ source, target, omissions }: Ends): Promise<MovingKind[]> {
+export async function surveyState({ source, target, omissions, aliases }: Ends): Promise<MovingKind[]> {
   const moving: MovingKind[] = [];
   await Promise.all([source.select(0), target.select(0)]);
   for (const kind of OTHER_STATE) {
@@ -36,8 +40,14 @@ export async function surveyState({ source, target, omissions }: Ends): Promise<
     const { removal } = kind;
     if (from === null) omissions.recordHidden(kind, 'source');
     else if (removal && from.isExact && to?.isExact)
-      moving.push({ kind, removal, wanted: from.commands, present: to.commands });
-    else if (to === null && from.commands.size > 0) omissions.recordHidden(kind, 'target');
+      moving.push({ kind, removal, wanted: from.commands, present: to.commands, isDescribed: false });
+    else if (removal && kind.describe && !source.isSkein && to?.isExact) {
+      const { commands, problems } = await kind.describe(source, [...from.commands.keys()], to.commands, aliases);
+      omissions.recordProblems(kind, problems);
+      // The operator may have given the target a substitute for an item that cannot move.
+      const present = new Map([...to.commands].filter(([name]) => commands.has(name) || !from.commands.has(name)));
+      moving.push({ kind, removal, wanted: commands, present, isDescribed: true });
+    } else if (to === null && from.commands.size > 0) omissions.recordHidden(kind, 'target');
     // A name alone does not prove that the target has the same item.
     else omissions.recordMissing(kind, unmatched(from.commands, from.isExact ? to?.commands : undefined));
   }
@@ -56,12 +66,16 @@ export async function heldState(peer: Peer): Promise<string[]> {
   return held;
 }
 
-/** Gives the target the items of the source. Equal ones stay, so their indexes are not built again. */
-export async function copyState(ends: Ends): Promise<void> {
-  for (const { wanted, present, removal } of await surveyState(ends)) {
+/**
+ * Gives the target the items of the source. Equal ones stay, so their indexes are not built again. A target that
+ * `isReplica` gets only those that replication does not bring.
+ */
+export async function copyState(ends: Ends, isReplica = false): Promise<void> {
+  for (const { wanted, present, removal, isDescribed } of await surveyState(ends)) {
+    if (isReplica && !isDescribed) continue;
     // The removals come first, because an alias or a function may have passed from one item to another.
-    await ends.target.askAll(unmatched(present, wanted).map(removal));
-    for (const name of unmatched(wanted, present)) await ends.target.askAll(wanted.get(name)!);
+    await ends.target.writeAll(unmatched(present, wanted).map(removal));
+    for (const name of unmatched(wanted, present)) await ends.target.writeAll(wanted.get(name)!);
   }
 }
 

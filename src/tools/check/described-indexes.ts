@@ -1,0 +1,98 @@
+/**
+ * Makes the FT.CREATE of an index of Redis from its FT.INFO, because Redis does not keep the command. What is not known
+ * here becomes an option of the same name. So Skein's own parser decides whether an index can move, and nothing that
+ * FT.INFO shows is dropped. All texts are byte strings.
+ */
+import { quoteWord } from '../../config/settings-words.ts';
+import { CommandError } from '../../engine/api/command-error.ts';
+import { IndexDefinition } from '../../features/search/definitions/schema.ts';
+import type { Reply } from '../../resp/reply-decoder.ts';
+import type { AskedServer, DescribedItems, Items } from './other-state.ts';
+
+/** The options of an index whose word in FT.CREATE is not their name in FT.INFO. */
+const INDEX_OPTIONS: Readonly<Record<string, string>> = {
+  key_type: 'ON',
+  default_language: 'LANGUAGE',
+  default_score: 'SCORE',
+};
+const VECTOR_OPTIONS: Readonly<Record<string, string>> = { data_type: 'TYPE' };
+/** Options of a vector field that have no value, and stand behind its counted attributes. */
+const VECTOR_FLAGS = ['INDEXMISSING'];
+const HIDDEN_ALIASES = "any aliases, which it cannot list (name them with --aliases, or give --aliases '')";
+
+const textsOf = (reply: Reply | undefined): string[] => reply?.items.map(({ text }) => text) ?? [];
+
+function pairsOf(reply: Reply | undefined): Map<string, Reply> {
+  const items = reply?.items ?? [];
+  return new Map(items.flatMap(({ text }, i) => (i % 2 === 0 && i + 1 < items.length ? [[text, items[i + 1]]] : [])));
+}
+
+const counted = (words: readonly string[]): string[] => [String(words.length), ...words];
+
+/** Returns the words of the FT.CREATE for a reply to FT.INFO in RESP2. They are not checked. */
+function creationOf(name: string, reply: Reply): string[] {
+  const info = pairsOf(reply);
+  const words = ['FT.CREATE', name];
+  for (const [option, value] of pairsOf(info.get('index_definition'))) {
+    if (option === 'prefixes') words.push('PREFIX', ...counted(textsOf(value)));
+    else if (option !== 'indexes_all') words.push(INDEX_OPTIONS[option] ?? option.toUpperCase(), value.text);
+    else if (value.text === 'true') words.push('INDEXALL', 'ENABLE');
+  }
+  words.push(...textsOf(info.get('index_options')));
+  if (info.has('stopwords_list')) words.push('STOPWORDS', ...counted(textsOf(info.get('stopwords_list'))));
+  return [...words, 'SCHEMA', ...(info.get('attributes')?.items ?? []).flatMap((field) => fieldWords(textsOf(field)))];
+}
+
+/** A field begins with the pairs `identifier`, `attribute` and `type`. Its flags have no value. */
+function fieldWords([, path = '', , name = '', , type = '', ...rest]: string[]): string[] {
+  const head = [path, 'AS', name, type];
+  if (type === 'TAG' && rest[0] === 'SEPARATOR' && rest[1] === '') return [...head, ...rest.slice(2)];
+  if (type !== 'VECTOR' || rest[0] !== 'algorithm') return [...head, ...rest];
+  const attributes = rest.slice(2).filter((word) => !VECTOR_FLAGS.includes(word));
+  const named = attributes.map((word, i) => (i % 2 === 0 ? (VECTOR_OPTIONS[word] ?? word.toUpperCase()) : word));
+  return [...head, rest[1], ...counted(named), ...rest.filter((word) => VECTOR_FLAGS.includes(word))];
+}
+
+/** Returns why Skein cannot create the index, or null. */
+function refusalOf(words: readonly string[], info: Reply, synonyms: Reply): string | null {
+  if (info.kind === 'error') return 'the source refuses FT.INFO';
+  if (synonyms.items.length > 0) return 'it has synonyms';
+  try {
+    const { fields } = new IndexDefinition(words);
+    // The parser takes an unknown option of a field for the beginning of the next one.
+    return fields.length === pairsOf(info).get('attributes')?.items.length ? null : 'a field has unknown options';
+  } catch (error) {
+    if (error instanceof CommandError) return error.message.replace(/^ERR /, '');
+    throw error;
+  }
+}
+
+/** See StateKind.describe. Each index gets its commands in the form of FT._LIST WITHCODE. */
+export async function describeIndexes(
+  server: AskedServer,
+  names: readonly string[],
+  atTarget: Items['commands'],
+  aliases: readonly string[] | null,
+): Promise<DescribedItems> {
+  const ask = (command: string, all: readonly string[]) => server.tryAll(all.map((name) => [command, name]));
+  const infos = await ask('FT.INFO', names);
+  const synonyms = await ask('FT.SYNDUMP', names);
+  const lists = await ask('FT.ALIASLIST', names);
+  // A replica gets the aliases that are added while it follows.
+  const replicated = [...atTarget.values()].flatMap((commands) => commands.slice(1).map(([, alias]) => alias));
+  const candidates = [...new Set([...(aliases ?? []), ...replicated, ...lists.flatMap(textsOf)])].sort();
+  const owners = (await ask('FT.INFO', candidates)).map((info) => pairsOf(info).get('index_name')?.text);
+  const found = candidates.filter((alias, i) => owners[i] !== undefined && owners[i] !== alias);
+  const unknown = (aliases ?? []).filter((alias) => !found.includes(alias));
+  const problems = unknown.map((alias) => `alias ${quoteWord(alias)} (the source does not have it)`);
+  if (aliases === null && lists.some(({ kind }) => kind === 'error')) problems.push(HIDDEN_ALIASES);
+  const commands = new Map<string, string[][]>();
+  for (const [i, name] of names.entries()) {
+    const words = creationOf(name, infos[i]);
+    const refusal = refusalOf(words, infos[i], synonyms[i]);
+    const own = found.filter((alias) => owners[candidates.indexOf(alias)] === name);
+    if (refusal === null) commands.set(name, [words, ...own.map((alias) => ['FT.ALIASADD', alias, name])]);
+    else problems.push(`search index ${quoteWord(name)} (${refusal})`);
+  }
+  return { commands, problems };
+}
