@@ -189,15 +189,16 @@ export class Peer {
 
   /**
    * Yields all keys that exist from its beginning to its end, some perhaps twice. It shows its progress under `title`.
+   * `options` are further words for SCAN.
    */
-  async *scan(title: string): AsyncGenerator<KeyBatch> {
+  async *scan(title: string, ...options: string[]): AsyncGenerator<KeyBatch> {
     const total = await this.keyCount();
     let done = 0;
     for (const db of (await this.keyCounts()).keys()) {
       let cursor = '0';
       do {
         await this.select(db);
-        const [next, found] = (await this.ask('SCAN', cursor, 'COUNT', KEYS_PER_SCAN)).items;
+        const [next, found] = (await this.ask('SCAN', cursor, 'COUNT', KEYS_PER_SCAN, ...options)).items;
         cursor = next.text;
         if (found.items.length > 0) yield { db, keys: found.items.map(({ text }) => text) };
         done += found.items.length;

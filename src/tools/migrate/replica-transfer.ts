@@ -14,6 +14,7 @@ import { type KeyBatch, MigrateError } from './peer.ts';
 import type { ReplicaPlan } from './replica-plan.ts';
 import { compareState, copyState } from './state-transfer.ts';
 import { differenceText, refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
+import { callsByCommand } from './write-pause.ts';
 
 const POLL_MS = 20;
 /** How long the target may be without a link to the source, or without progress. */
@@ -31,6 +32,8 @@ export class ReplicaTransfer implements Transfer {
   private readonly plan: ReplicaPlan;
   /** The keys that were different when they were last compared. */
   private suspects: KeyBatch[] = [];
+  /** How often the source had run VADD when the comparison began. */
+  private comparedAdds = 0;
   private refuseEvictions = async (): Promise<void> => {};
 
   constructor(values: KeyValues, plan: ReplicaPlan) {
@@ -46,6 +49,7 @@ export class ReplicaTransfer implements Transfer {
     await copyState(this.values, true);
     await this.recordDialect();
     this.refuseEvictions = await watchEvictions(target);
+    this.comparedAdds = await this.vectorAdds();
     const keys = await this.compareAll();
     await this.compareSuspects();
     const rest = `Only ${differenceText(this.suspects)} differed, perhaps by writes on their way. The hand-over compares them again.`;
@@ -53,13 +57,26 @@ export class ReplicaTransfer implements Transfer {
   }
 
   async complete(): Promise<void> {
+    const { isSkein } = this.values.source;
+    if (!isSkein) await this.suspectVectorSets();
     await this.compareSuspects();
-    if (!this.values.source.isSkein) await this.copyModuleValues();
+    if (!isSkein) await this.copyModuleValues();
     refuseDifferences(this.suspects);
     await copyState(this.values, true);
     await compareState(this.values);
     await this.refuseEvictions();
     await this.refuseFullTarget();
+  }
+
+  private async vectorAdds(): Promise<number> {
+    return [...(await callsByCommand(this.values.source))].find(([name]) => name.toLowerCase() === 'vadd')?.[1] ?? 0;
+  }
+
+  /** Redis 8.8.0 sends no replica a VADD that replaces a vector. So after any VADD, each set may have missed one. */
+  private async suspectVectorSets(): Promise<void> {
+    if ((await this.vectorAdds()) === this.comparedAdds) return;
+    for await (const batch of this.values.source.scan('Finding vector sets', 'TYPE', 'vectorset'))
+      this.suspects.push(batch);
   }
 
   /**
