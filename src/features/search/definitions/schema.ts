@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
 import { heldPath, parsePath } from '../../json/path/parse-path.ts';
-import type { Path } from '../../json/path/path-syntax.ts';
+import { isSingular, type Path } from '../../json/path/path-syntax.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, type NumberType } from '../../vectors/distances.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { numberOf, Words } from '../words.ts';
@@ -68,6 +68,14 @@ export class Field {
 
   get isSortable(): boolean {
     return this.flags.has('SORTABLE');
+  }
+
+  /**
+   * True if its path can have several matches. Such a vector field has no rows, because a row stands for a document:
+   * a query computes the true distances of all its candidates.
+   */
+  get hasSeveralMatches(): boolean {
+    return this.jsonPath !== null && !this.jsonPath.segments.every(isSingular);
   }
 }
 

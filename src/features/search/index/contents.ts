@@ -29,7 +29,10 @@ export class Contents {
   readonly texts: FieldTexts[] = [];
   /** Pairs of a field's number and a value. */
   readonly numbers: number[] = [];
-  /** The vectors by the number of their field. They are valid until the next document is read. */
+  /**
+   * The vectors by the number of their field; several lie one behind the other. They are valid until the next document
+   * is read.
+   */
   readonly vectors = new Map<number, Float64Array>();
   /** It is NaN without one, and so equals no other. */
   digest = Number.NaN;
@@ -64,13 +67,17 @@ export class Contents {
   }
 
   private addVector(field: Field, reader: KeyReader): boolean {
+    const vector = field.hasSeveralMatches ? reader.vectors(field) : this.readVector(field, reader);
+    if (vector !== null) this.vectors.set(field.number, vector);
+    return vector !== null;
+  }
+
+  private readVector(field: Field, reader: KeyReader): Float64Array | null {
     const start = this.dimensions;
     this.dimensions += field.vector!.dimensions;
     if (this.dimensions > vectorNumbers.length) vectorNumbers = new Float64Array(this.dimensions);
     const vector = vectorNumbers.subarray(start, this.dimensions);
-    if (!reader.vector(field, vector)) return false;
-    this.vectors.set(field.number, vector);
-    return true;
+    return reader.vector(field, vector) ? vector : null;
   }
 
   private addValues(field: Field, reader: KeyReader): boolean {

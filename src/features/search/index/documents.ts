@@ -3,7 +3,7 @@
  *
  *   | hash of the key | key bytes | number | words of its text | Float64: next expiry | terms | numbers | key, padded to 8 bytes |
  *   | for each number, two Float64: field, value | for each term and field, ascending: the term | for each of these, 16 bits: count and field |
- *   | only for JSON, for each vector: field, and the handle of a block with its numbers; then -1 |
+ *   | only for JSON, for each field with vectors: field, the handle of a block with their numbers, their count; then -1 |
  *
  * The word `terms` also says how many of the 16 bits the field takes. A count ends at what the others can hold: 4,095
  * with 16 fields, 63 with 1,024. A key that cannot be indexed has a block with the length FAILED, and no terms or
@@ -20,6 +20,7 @@ const EXPIRY = 2;
 export const KEY_AT = 32;
 export const FAILED = -1;
 const FIELD_BITS_AT = 24;
+const VECTOR_WORDS = 3;
 
 export type Key = NotedKey;
 
@@ -33,13 +34,14 @@ export interface DocumentParts {
   readonly terms: TermCounts | number;
   /** The number of fields in the schema. */
   readonly fields: number;
-  /** Pairs of field and block. */
+  /** For each field with vectors: the field, their block, and their count. */
   readonly vectors: readonly number[];
 }
 
 /** Returns the size of a document's block. `terms` counts pairs of a term and a field. */
 export function documentBytes(key: Key, numberPairs: number, terms: number, vectors: number): number {
-  return KEY_AT + ((key.end - key.start + 7) & ~7) + numberPairs * 16 + ((terms * 6 + 3) & ~3) + vectors * 8 + 4;
+  const vectorsBytes = 4 * (vectors * VECTOR_WORDS + 1);
+  return KEY_AT + ((key.end - key.start + 7) & ~7) + numberPairs * 16 + ((terms * 6 + 3) & ~3) + vectorsBytes;
 }
 
 /** Creates and reads these blocks in one arena, under the shard's latch. `doc` is always the handle of a block. */
@@ -47,7 +49,7 @@ export class Documents extends Blocks {
   create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): number {
     const fieldBits = 32 - Math.clz32(fields - 1);
     const termCount = typeof terms === 'number' ? this.termCount(terms) : terms.size;
-    const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, termCount, vectors.length / 2));
+    const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, termCount, vectors.length / VECTOR_WORDS));
     this.setWord(doc, DOC.hash, key.hash);
     this.setWord(doc, DOC.keyBytes, key.end - key.start);
     this.setWord(doc, DOC.number, number);
@@ -188,15 +190,25 @@ export class Documents extends Blocks {
     }
   }
 
-  /** Returns the block with the numbers of a JSON document's vector, or 0. */
+  /** Returns the block with the numbers of a JSON document's vectors in a field, or 0. */
   vectorOf(doc: number, field: number): number {
-    for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += 2)
-      if (this.word(doc, at) === field) return this.word(doc, at + 1);
+    return this.vectorWord(doc, field, 1);
+  }
+
+  /** Returns how many vectors that block has. */
+  vectorCount(doc: number, field: number): number {
+    return this.vectorWord(doc, field, 2);
+  }
+
+  private vectorWord(doc: number, field: number, offset: number): number {
+    for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += VECTOR_WORDS)
+      if (this.word(doc, at) === field) return this.word(doc, at + offset);
     return 0;
   }
 
   release(doc: number): void {
-    for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += 2) this.arena.release(this.word(doc, at + 1));
+    for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += VECTOR_WORDS)
+      this.arena.release(this.word(doc, at + 1));
     this.arena.release(doc);
   }
 }

@@ -444,9 +444,11 @@ export class IndexPart {
     let bytes = arena.blockBytes(doc) + SHARED_BYTES.document;
     bytes += docs.termCount(doc) * SHARED_BYTES.posting + docs.numberCount(doc) * SHARED_BYTES.number;
     // The rows of a field have a place for each document, also for those without a vector.
-    for (const { vector } of index.fields)
-      if (vector !== null)
-        bytes += SHARED_BYTES.vector + vector.dimensions * (1 + (index.isJson ? NUMBER_BYTES[vector.numberType] : 0));
+    for (const field of index.fields) {
+      if (field.vector === null) continue;
+      const copy = docs.vectorOf(doc, field.number);
+      bytes += SHARED_BYTES.vector + field.vector.dimensions + (copy && arena.blockBytes(copy));
+    }
     this.charge(rule, sign * bytes);
   }
 
@@ -493,9 +495,13 @@ export class IndexPart {
     const ownBytes = documentBytes(key, numbers.length / 2, terms, vectors.size);
     let bytes = slotsBytes + ownBytes + postingsBytes + table.growthBytes(this.get(PART.keys), 1);
     bytes += tree.growthBytes(1) + this.numberTreesBytes(numbers);
-    for (const { length } of vectors.values())
-      bytes += VectorRows.createBytes(length) + VectorRows.maxGrowthBytes(length, end) + length * 8;
-    return [bytes, Math.min(bytes, Math.max(slotsBytes, ownBytes, end, 2 ** 20))];
+    let largest = Math.max(slotsBytes, ownBytes, end, 2 ** 20);
+    for (const [field, { length }] of vectors) {
+      const { dimensions } = this.index.fields[field].vector!;
+      bytes += VectorRows.createBytes(dimensions) + VectorRows.maxGrowthBytes(dimensions, end) + length * 8;
+      largest = Math.max(largest, length * 8);
+    }
+    return [bytes, Math.min(bytes, largest)];
   }
 
   private numberTreesBytes(numbers: readonly number[]): number {
@@ -538,9 +544,11 @@ export class IndexPart {
         if (this.get(at) !== 0) rows.delete(this.get(at), number);
         continue;
       }
+      if (this.index.isJson)
+        copies.push(field.number, this.copyOf(field, vector), vector.length / field.vector.dimensions);
+      if (field.hasSeveralMatches) continue;
       if (this.get(at) === 0) this.set(at, rows.create(vector.length, field.vector.metric));
       rows.set(this.get(at), number, vector);
-      if (this.index.isJson) copies.push(field.number, this.copyOf(field, vector));
     }
     return copies;
   }

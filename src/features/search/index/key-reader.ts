@@ -98,29 +98,34 @@ export class KeyReader {
     return texts;
   }
 
-  /** Fills `out` with the vector of a field. Returns false if it is missing. Throws BadValue. */
+  /** Fills `out` with the vector of a field that has one at most. Returns false if it is missing. Throws BadValue. */
   vector(field: Field, out: Float64Array): boolean {
     const { numberType } = field.vector!;
-    const wrong = (): BadValue => new BadValue(`The field ${field.name} is no vector of ${out.length} finite numbers`);
     if (field.jsonPath === null) {
       const hashes = this.loadHashValue(field.path);
       if (hashes === null) return false;
       const fits = hashes.vEnd - hashes.vStart === out.length * NUMBER_BYTES[numberType];
-      if (!fits || !readVector(hashes.vBuf, hashes.vStart, numberType, out)) throw wrong();
+      if (!fits || !readVector(hashes.vBuf, hashes.vStart, numberType, out)) throw noVector(field);
       return true;
     }
-    const matches = this.select(field.jsonPath);
-    if (matches.length === 0 || (matches.length === 1 && matches[0].isNull)) return false;
-    let count = 0;
-    const add = (value: JsonValue): void => {
-      const number = value.isNumber && count < out.length ? Number(scalarText(value)) : Number.NaN;
-      out[count] = numberType === 'FLOAT32' ? Math.fround(number) : number;
-      if (!Number.isFinite(out[count++])) throw wrong();
-    };
-    if (matches.length === 1 && matches[0].isArray) matches[0].each(add);
-    else matches.forEach(add);
-    if (count !== out.length) throw wrong();
+    const [match] = this.select(field.jsonPath);
+    if (match === undefined || match.isNull) return false;
+    readJsonVector(field, match, out);
     return true;
+  }
+
+  /** Returns the vectors of a field with several matches, one behind the other, or null for none. Throws BadValue. */
+  vectors(field: Field): Float64Array | null {
+    const { dimensions } = field.vector!;
+    const matches = this.select(field.jsonPath!).filter((match) => !match.isNull);
+    if (matches.length === 0) return null;
+    // The matches may also be the numbers of one vector.
+    const all = matches[0].isNumber ? [matches] : matches;
+    this.spend(all.length * (dimensions * NUMBER_BYTES.FLOAT32 + VALUE_BYTES));
+    const out = new Float64Array(all.length * dimensions);
+    for (const [i, one] of all.entries())
+      readJsonVector(field, one, out.subarray(i * dimensions, (i + 1) * dimensions));
+    return out;
   }
 
   /**
@@ -182,6 +187,24 @@ export class KeyReader {
     budget.releaseTo(heapBytes);
     return matches;
   }
+}
+
+function noVector({ name, vector }: Field): BadValue {
+  return new BadValue(`The field ${name} is no vector of ${vector!.dimensions} finite numbers`);
+}
+
+/** Fills `out` from a JSON array, or from a list of numbers. */
+function readJsonVector(field: Field, numbers: JsonValue | JsonValue[], out: Float64Array): void {
+  const isFloat32 = field.vector!.numberType === 'FLOAT32';
+  let count = 0;
+  const add = (value: JsonValue): void => {
+    const number = value.isNumber && count < out.length ? Number(scalarText(value)) : Number.NaN;
+    out[count] = isFloat32 ? Math.fround(number) : number;
+    if (!Number.isFinite(out[count++])) throw noVector(field);
+  };
+  if (Array.isArray(numbers)) numbers.forEach(add);
+  else if (numbers.isArray) numbers.each(add);
+  if (count !== out.length) throw noVector(field);
 }
 
 function scalarText(value: JsonValue): string {

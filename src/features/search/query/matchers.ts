@@ -5,7 +5,7 @@
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import { degreesOf, distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
-import { distance, readVector } from '../../vectors/distances.ts';
+import { distance, NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import type { Field } from '../definitions/schema.ts';
 import { TEXT_SPACE } from '../index/contents.ts';
 import type { IndexPart } from '../index/index-part.ts';
@@ -42,7 +42,7 @@ const MAX_RANGE_SIZE = 8192;
 const FEW_TERMS = 8;
 const MAX_REMEMBERED_TERMS = 2 ** 16;
 /** A query can look at the same document thousands of times, so each look counts. */
-const WORK = { term: 4, number: 2, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
+const WORK = { term: 4, number: 2, vector: 64, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
 /** A document with more terms or numbers, or a term with more bytes, allows more work. */
 const MANY_ITEMS = 1024;
 
@@ -121,18 +121,31 @@ export class Binder {
     return this.ofTerms(stem === null ? [exact] : dictionary.withStem(root, stem), counts);
   }
 
-  /** Returns the distance of a document's vector, with the precision of its field, or NaN if it has none. */
-  distanceOf(doc: number, { field, vector }: VectorQuery): number {
-    const { tools, index } = this.part;
+  /** Returns the distance of a document's nearest vector, with the precision of its field, or NaN if it has none. */
+  distanceOf(doc: number, query: VectorQuery): number {
+    const { field, vector } = query;
     const { numberType, metric } = field.vector!;
     if (scratch.length !== vector.length) scratch = new Float64Array(vector.length);
-    const copy = index.isJson ? tools.docs.vectorOf(doc, field.number) : 0;
-    const isThere = index.isJson
-      ? copy !== 0 && readVector(tools.bufferOf(copy), tools.startOf(copy), numberType, scratch)
-      : this.reading(doc, (reader) => reader.vector(field, scratch));
-    if (!isThere) return Number.NaN;
-    const exact = distance(metric, vector, scratch);
+    let exact = Number.NaN;
+    if (this.part.index.isJson) exact = this.distanceOfCopies(doc, query);
+    else if (this.reading(doc, (reader) => reader.vector(field, scratch))) exact = distance(metric, vector, scratch);
     return numberType === 'FLOAT32' ? Math.fround(exact) : exact;
+  }
+
+  private distanceOfCopies(doc: number, { field, vector }: VectorQuery): number {
+    const { tools } = this.part;
+    const { numberType, metric } = field.vector!;
+    const copy = tools.docs.vectorOf(doc, field.number);
+    const count = tools.docs.vectorCount(doc, field.number);
+    const bytes = vector.length * NUMBER_BYTES[numberType];
+    if (count * vector.length > MANY_ITEMS) this.budget.allowFor(2 ** 32 + (copy >>> 0), count * bytes);
+    this.budget.spend(count * (WORK.vector + bytes));
+    let least = count === 0 ? Number.NaN : Number.POSITIVE_INFINITY;
+    for (let i = 0; i < count; i++) {
+      readVector(tools.bufferOf(copy), tools.startOf(copy) + i * bytes, numberType, scratch);
+      least = Math.min(least, distance(metric, vector, scratch));
+    }
+    return least;
   }
 
   /** Asks the present value of a document's key, which may have changed since it was indexed. */

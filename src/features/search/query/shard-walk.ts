@@ -84,7 +84,8 @@ export class ShardWalk {
     this.sink = sink;
     this.scorer = withScores ? new Scorer(query.filter) : null;
     this.range = query.nearest === null ? requiredRange(query.filter) : null;
-    this.scanned = query.nearest ?? this.range;
+    const vector = query.nearest ?? this.range;
+    this.scanned = vector?.field.hasSeveralMatches === false ? vector : null;
   }
 
   scoreOf(doc: number): number {

@@ -133,6 +133,31 @@ test('a value that cannot be indexed keeps its document out, and the write succe
   expect(server.keys('red|w99999')).toEqual(['p:1', 'p:5']);
 });
 
+test('a document with several vectors is found once, by its nearest', () => {
+  const server = new SearchServer();
+  server.line('FT.CREATE i ON JSON SCHEMA $.e[*] AS v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2');
+  const many = JSON.stringify(Array.from({ length: 150_000 }, (_, n) => [n + 5, 0]));
+  const values = {
+    two: '[[1,0],null,[0,1]]',
+    flat: '[0,3]',
+    many,
+    none: '[]',
+    short: '[[0,1],[1]]',
+    text: '[[0,1],"a"]',
+  };
+  for (const [key, value] of Object.entries(values)) server.line(`JSON.SET ${key} $ {"e":${value}}`);
+  const options = ['RETURN', 1, 'd', 'PARAMS', 2, 'b', blobOf([0, 1]), 'DIALECT', 2];
+  const nearest = (): unknown => server.call('FT.SEARCH', 'i', '*=>[KNN 9 @v $b AS d]', ...options);
+  expect(nearest()).toEqual([3, 'two', ['d', '0'], 'flat', ['d', '4'], 'many', ['d', '26']]);
+  expect(server.keys('@v:[VECTOR_RANGE 1 $b]', ...options)).toEqual(['two']);
+  expect(infoOf(server, 'hash_indexing_failures')).toBe(2);
+  server.line('JSON.ARRPOP two $.e');
+  server.line('DEL many');
+  expect(nearest()).toEqual([2, 'two', ['d', '2'], 'flat', ['d', '4']]);
+  server.line('FT.DROPINDEX i');
+  expect(server.indexBytes()).toBe(0);
+});
+
 test('a long text is not split again when only other fields change', () => {
   const server = shop(1);
   server.call('HSET', 'p:4', 'name', 'long '.repeat(1000), 'price', 1);
