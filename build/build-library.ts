@@ -11,6 +11,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type OutputChunk, type OutputOptions, type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
+import { STEMMER_MODULES } from '../src/features/search/languages/languages.ts';
 import type { BuiltFile } from './build.ts';
 import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
 
@@ -108,12 +109,20 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
     name: 'without paths',
     resolveId: (id) => (/[\\/]new-thread\.ts$/.test(id) ? join(PROJECT, 'src/embedded/packed-thread.ts') : null),
     load(id) {
+      if (id.endsWith('load-stemmer.ts')) return stemmerLoader();
       if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('re2js');";
       if (id.endsWith('load-cbor.ts'))
         return "import { Tokenizer } from 'cborg'; export const loadCbor = () => ({ Tokenizer });";
       return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
     },
   };
+}
+
+/** Returns the code that stands for load-stemmer.ts. A bundler finds only the modules that are spelled out. */
+function stemmerLoader(): string {
+  const loaders = [...STEMMER_MODULES.values()].map((name) => `${name}: () => require('@orama/stemmers/${name}')`);
+  return `/*! @orama/stemmers, by OramaSearch Inc: Apache-2.0, https://www.apache.org/licenses/LICENSE-2.0 */
+    export const loadStemmer = (name) => ({ ${loaders.join(', ')} })[name]();`;
 }
 
 /**

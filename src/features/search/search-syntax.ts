@@ -3,6 +3,7 @@ import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
   block,
   COUNT_OPTION,
+  double,
   integer,
   oneOf,
   option,
@@ -21,6 +22,12 @@ const counted = (word: string, element: CommandDocArgument, ...more: CommandDocA
 const list = (word: string, name: string): CommandDocArgument => optional(counted(word, text(name)));
 const LIMIT = after('LIMIT', block('limit', integer('offset'), integer('num')));
 const ORDER = optional(oneOf('order', token('ASC'), token('DESC')));
+const LANGUAGE = option('LANGUAGE', text('language'));
+const repeated = (word: string, ...parts: CommandDocArgument[]): CommandDocArgument => ({
+  ...several(option(word, block(word.toLowerCase(), ...parts))),
+  multipleToken: true,
+});
+const UNIT = oneOf('unit', token('M'), token('KM'), token('MI'), token('FT'));
 
 export const FIELDS = several(
   block(
@@ -36,6 +43,7 @@ export const CREATE_ARGUMENTS = [
   INDEX,
   option('ON', oneOf('data-type', token('HASH'), token('JSON'))),
   list('PREFIX', 'prefix'),
+  LANGUAGE,
   list('STOPWORDS', 'word'),
   option('TEMPORARY', integer('seconds')),
   optionalToken('SKIPINITIALSCAN'),
@@ -45,6 +53,8 @@ export const CREATE_ARGUMENTS = [
 
 const QUERY_OPTIONS = [
   optionalToken('VERBATIM'),
+  optionalToken('NOSTOPWORDS'),
+  LANGUAGE,
   option('TIMEOUT', integer('milliseconds')),
   optional(counted('PARAMS', block('parameter', text('name'), text('value')))),
   option('DIALECT', integer('dialect')),
@@ -54,6 +64,8 @@ export const SEARCH_ARGUMENTS = [
   INDEX,
   text('query'),
   ...['NOCONTENT', 'WITHSCORES', 'WITHSORTKEYS'].map((word) => optionalToken(word)),
+  repeated('FILTER', text('numeric-field'), double('min'), double('max')),
+  repeated('GEOFILTER', text('geo-field'), double('longitude'), double('latitude'), double('radius'), UNIT),
   list('INKEYS', 'name'),
   list('INFIELDS', 'field'),
   list('RETURN', 'field'),

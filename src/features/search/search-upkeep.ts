@@ -5,7 +5,7 @@ import { tryInternalCommand } from '../../server/worker/internal-commands.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
-import { CURSOR_SHARD, Cursors } from './aggregate/cursors.ts';
+import { CURSOR_SHARD, freeEndedCursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import { indexesOf } from './index/shard-indexes.ts';
 import { shown } from './search-error.ts';
@@ -34,8 +34,7 @@ export function searchPart(worker: WorkerThread): WorkerPart {
 function sweepCursors({ access, scripting, server, start }: WorkerThread): void {
   const [memory, latch] = [access.spaces[CURSOR_SHARD].index!, access.latches[CURSOR_SHARD]];
   if (memory.cursorRoot === 0 || access.owners.ofShard[CURSOR_SHARD] !== start.worker || !latch.tryAcquire()) return;
-  const ids = new Set(Array.from(catalogOf(scripting.store).entries.values(), ({ id }) => id));
-  new Cursors(memory, server.uptimeMs()).sweep((id) => ids.has(id));
+  freeEndedCursors(memory, catalogOf(scripting.store), server.uptimeMs());
   latch.release();
 }
 

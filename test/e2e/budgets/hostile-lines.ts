@@ -30,6 +30,7 @@ const QUERIES = fixed(
   times(1000, '"w1 w0"', '|'),
   Array.from({ length: 120 }, (_, i) => `%%%zzzzz${i}%%%`).join('|'),
   Array.from({ length: 120 }, (_, i) => `*zz${i}*`).join('|'),
+  Array.from({ length: 120 }, (_, i) => `w'*${'?'.repeat(900)}z${i}'`).join('|'),
   times(2000, '-@n:[-9,-1]', ' '),
   `${'-('.repeat(60)}w1${')'.repeat(60)}`,
 );
@@ -70,6 +71,10 @@ const ORDINARY: readonly (readonly [RegExp, Value])[] = [
   [/^ft\.\S+ expression$/, () => 'strlen(@a)'],
   [/^ft\.\S+ function$/, () => 'TOLIST'],
   [/^ft\.\S+ name$/, (n) => `x${n}`],
+  [/^ft\.search numeric-field$/, () => 'n'],
+  [/^ft\.search min$/, () => '19999'],
+  [/^ft\.search max$/, () => '+inf'],
+  [/^ft\.\S+ dialect$/, () => '2'],
   [/^json\.(arr\w+) path$/, () => '$..a'],
   [/^json\.\S+ path$/, () => '$.*'],
   [/^json\.strappend value$/, () => '"x"'],
@@ -132,8 +137,8 @@ function partsOf(
   { taken }: Choices,
 ): CommandDocArgument[] {
   if (type === 'oneof') return [parts.find((part) => taken.includes(part)) ?? parts[0]];
-  // The fields of an index need different names.
-  return parts.filter((part) => !part.optional || taken.includes(part) || part.name === 'attribute');
+  // The fields of an index need different names, and dialect 1 would refuse some of the hostile queries.
+  return parts.filter((part) => !part.optional || taken.includes(part) || ['attribute', 'dialect'].includes(part.name));
 }
 
 /** Gets the number of the repetition. */

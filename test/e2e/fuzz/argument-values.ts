@@ -81,6 +81,7 @@ const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/^ft\.\S+ alias$/, { ...TEXTS, ordinary: words('alias alias other') }],
   [/^ft\.\S+ (identifier|field)$/, { ...TEXTS, ordinary: words('a a b c $.a $.b $..*') }],
   [/^ft\.(create|alter) option$/, only('SORTABLE', 'INDEXMISSING', 'NOINDEX')],
+  [/^ft\.\S+ language$/, { ...TEXTS, ordinary: words('english german russian') }],
   // A temporary index would be dropped at a moment that no record of the fuzzer explains.
   [/^ft\.create seconds$/, only('0', '100000')],
   [/^ft\.\S+ query$/, { ...TEXTS, ordinary: words('* * a -a "a,b" a* @a:{a|1} @a:[1,+inf] @b:x %a% ismissing(@a)') }],

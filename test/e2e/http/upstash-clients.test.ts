@@ -59,7 +59,8 @@ test('search and aggregation, with a cursor that later requests read', async () 
   const steps = 'GROUPBY 1 @city REDUCE SUM 1 @price AS sum SORTBY 1 @city';
   const [first, id] = await run(`FT.AGGREGATE shoes * ${steps} WITHCURSOR COUNT 1`);
   expect(first).toEqual([2, ['city', 'Oslo', 'sum', 20]]);
-  expect(await run(`FT.CURSOR READ shoes ${id}`)).toEqual([[2, ['city', 'Rome', 'sum', 45]], 0]);
+  expect(await run(`FT.CURSOR READ shoes ${id}`)).toEqual([[2, ['city', 'Rome', 'sum', 45]], id]);
+  expect(await run(`FT.CURSOR READ shoes ${id}`)).toEqual([[2], 0]);
 
   // Upstash's client sends only text, so a vector needs a request of one's own.
   const base64 = Buffer.from(Float32Array.of(0, 2).buffer).toString('base64');

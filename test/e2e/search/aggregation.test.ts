@@ -212,7 +212,7 @@ describe('a cursor', () => {
       ...'FT.AGGREGATE i * SORTBY 1 @n WITHCURSOR COUNT 1'.split(' '),
     )) as number[];
     expect(first).toEqual([2, ['n', '1']]);
-    expect(await ask(follower, 'FT.CURSOR', 'READ', 'i', id)).toEqual([[2, ['n', '2']], 0]);
+    expect(await ask(follower, 'FT.CURSOR', 'READ', 'i', id, 'COUNT', 2)).toEqual([[2, ['n', '2']], 0]);
     await group.removeAll();
   });
 

@@ -9,6 +9,7 @@
  */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
+import type { Catalog } from '../definitions/catalog.ts';
 import { SearchError } from '../search-error.ts';
 import { copyRows } from './row-pages.ts';
 
@@ -53,6 +54,16 @@ export type Cursor = Float64Array;
 /** Returns one of the numbers of a cursor's slot, by its name. */
 export function factOf(cursor: Cursor, name: keyof CursorFacts): number {
   return cursor[SLOT[name]];
+}
+
+/**
+ * Frees the cursors whose index is not in the catalog. The same definition gives the same id again, so this must be
+ * done before an index is created. It needs the latch of CURSOR_SHARD. With `nowMs`, expired cursors are freed, too.
+ */
+export function freeEndedCursors(memory: KeyIndex, catalog: Catalog, nowMs = Number.NEGATIVE_INFINITY): void {
+  if (memory.cursorRoot === 0) return;
+  const ids = new Set(Array.from(catalog.entries.values(), ({ id }) => id));
+  new Cursors(memory, nowMs).sweep((id) => ids.has(id));
 }
 
 /** Create one for each hold of the latch. `nowMs` is the monotonic time. */
@@ -141,8 +152,8 @@ export class Cursors {
   }
 
   /**
-   * Moves up to `count` rows to `out`, and returns their number. After the last row it closes the cursor, whose id is
-   * then 0.
+   * Moves up to `count` rows to `out`, and returns their number. If there were fewer left, it closes the cursor, whose
+   * id is then 0. So a full last read is followed by an empty one, as in Redis.
    */
   read(cursor: Cursor, count: number, out: ReplyWriter): number {
     let rows = 0;
@@ -156,7 +167,7 @@ export class Cursors {
       header.writeInt32LE(offset + bytes, BLOCK.offset);
       if (bytes === page.length) this.freeFirst(cursor);
     }
-    if (cursor[SLOT.first] === 0) this.clear(cursor);
+    if (cursor[SLOT.first] === 0 && rows < count) this.clear(cursor);
     return rows;
   }
 

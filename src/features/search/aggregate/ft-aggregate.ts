@@ -1,14 +1,15 @@
 /** FT.AGGREGATE: feeds the hits of a query to a pipeline, and replies with its rows or keeps them in a cursor. */
 
 import type { Budget } from '../../../engine/api/budget.ts';
+import { lowerCase } from '../definitions/schema.ts';
 import { eachHit, type Hit } from '../query/find-hits.ts';
-import { fieldToLoad } from '../query/load-fields.ts';
+import { fieldToLoad, KEY_FIELD } from '../query/load-fields.ts';
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { CURSOR_SHARD, Cursors } from './cursors.ts';
-import { AggregateRequest, type CursorOptions, KEY_PROPERTY, planStages, SCORE_PROPERTY } from './plan.ts';
+import { AggregateRequest, type CursorOptions, planStages, SCORE_PROPERTY } from './plan.ts';
 import { RowEncoder } from './row-encoder.ts';
 import { beginRows, copyRows } from './row-pages.ts';
 import { asNumber, numberText, type Row, rowBytes, type Value } from './row-values.ts';
@@ -31,9 +32,7 @@ export function* ftAggregate(call: SearchCall): Steps {
   const encoder = new RowEncoder(reply.resp, budget);
   const pipeline = new Pipeline(stages, budget, (row) => encoder.add(row));
 
-  const fields = [...request.loads]
-    .filter(([, source]) => source !== KEY_PROPERTY)
-    .map(([name, source]) => fieldToLoad(call, source, name));
+  const fields = [...request.loads].map(([name, source]) => fieldToLoad(call, source, name));
   const found = new FoundRows(budget, rowMaker(call, request, given));
   const wanted = { fields, loadsAll: request.loadsAll, withScores: request.addsScores };
   const search = eachHit(call, query, wanted, (hit) => found.add(hit));
@@ -89,15 +88,14 @@ function rowMaker({ index }: SearchCall, request: AggregateRequest, distances: r
     const type = distances.includes(source) ? 'NUMERIC' : types.get(source);
     if (type === 'NUMERIC') return asNumber(text) ?? text;
     // What a path outside the schema selects comes as text. It counts as a number if that changes none of its digits.
-    const n = type === undefined && index.isJson ? asNumber(text) : null;
+    const n = type === undefined && index.isJson && source !== KEY_FIELD ? asNumber(text) : null;
     return n !== null && numberText(n) === text ? n : text;
   };
-  const keyNames = [...request.loads.keys()].filter((name) => request.loads.get(name) === KEY_PROPERTY);
   return ({ key, score, fields }) => {
     const values = new Map<string, Value>();
     if (request.addsScores) values.set(SCORE_PROPERTY, score);
-    for (const [name, text] of fields) values.set(name, typed(request.loads.get(name) ?? name, text));
-    for (const name of keyNames) values.set(name, key);
+    for (const [name, text] of fields)
+      values.set(name, request.normalized.has(name) ? lowerCase(text) : typed(request.loads.get(name) ?? name, text));
     return { id: key, values };
   };
 }
@@ -116,7 +114,7 @@ function* replyRows(call: SearchCall, encoder: RowEncoder, total: number, cursor
   }
   if (cursor === null) return;
   const rest = pages.filter((page) => page.length > 0);
-  reply.integer(rest.length === 0 ? 0 : yield* storeCursor(call, rest, total, cursor));
+  reply.integer(encoder.rows < cursor.count ? 0 : yield* storeCursor(call, rest, total, cursor));
 }
 
 /**

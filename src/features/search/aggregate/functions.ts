@@ -186,9 +186,9 @@ export const FUNCTIONS: ReadonlyMap<string, ExpressionFunction> = new Map(
       formatWork(1, WORK_PER_BYTE.timeFormat),
     ],
     parsetime: [
+      1,
       2,
-      2,
-      (text, form) => parseTime(asText(text, 'parsetime'), asText(form, 'parsetime')),
+      (text, form = ISO_FORMAT) => parseTime(asText(text, 'parsetime'), asText(form, 'parsetime')),
       formatWork(1, WORK_PER_BYTE.timeFormat),
     ],
     minute: roundedTo(60),

@@ -6,6 +6,7 @@
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import type { IndexDefinition } from '../definitions/schema.ts';
+import { KEY_FIELD } from '../query/load-fields.ts';
 import type { QueryOptions } from '../query/query-options.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { Words } from '../words.ts';
@@ -13,7 +14,6 @@ import { parseExpression } from './expression.ts';
 import { reducerFor } from './reducers.ts';
 import { applyStage, filterStage, GroupStage, LimitStage, type SortKey, SortStage, type Stage } from './stages.ts';
 
-export const KEY_PROPERTY = '__key';
 export const SCORE_PROPERTY = '__score';
 const MAX_STEPS = 128;
 /** The max of the properties of a step, of its reducers, and of the fields to load. */
@@ -47,6 +47,8 @@ export interface CursorOptions {
 export class AggregateRequest {
   /** The fields or paths to load, by the name of their property. */
   readonly loads = new Map<string, string>();
+  /** The properties that come in lower case: fields with `isNormalized` that a step uses, and no LOAD has asked for. */
+  readonly normalized = new Set<string>();
   loadsAll = false;
   addsScores = false;
   /** WITHCOUNT: all rows are counted, also those behind a LIMIT. */
@@ -159,9 +161,10 @@ export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<
   let isGrouped = false;
   const use = (name: string): string => {
     if (known.has(name)) return name;
-    if (!isGrouped && (name === KEY_PROPERTY || index.fields.some((field) => field.name === name)))
+    if (!isGrouped && (name === KEY_FIELD || index.field(name) !== undefined)) {
       request.loads.set(name, name);
-    else if (isGrouped || !request.loadsAll)
+      if (index.field(name)?.isNormalized === true && !request.loadsAll) request.normalized.add(name);
+    } else if (isGrouped || !request.loadsAll)
       throw new SearchError(`Property \`${shown(name)}\` not loaded nor in schema`);
     known.add(name);
     return name;

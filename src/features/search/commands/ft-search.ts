@@ -11,8 +11,8 @@ import { notSupported, SearchError, shown } from '../search-error.ts';
 import { Words } from '../words.ts';
 
 const MISSING_OPTIONS = [
-  ...['FILTER', 'GEOFILTER', 'SLOP', 'INORDER', 'HIGHLIGHT', 'SUMMARIZE', 'EXPANDER', 'EXPLAINSCORE'],
-  ...['PAYLOAD', 'WITHPAYLOADS', 'NOSTOPWORDS'],
+  ...['SLOP', 'INORDER', 'HIGHLIGHT', 'SUMMARIZE', 'EXPANDER', 'EXPLAINSCORE'],
+  ...['PAYLOAD', 'WITHPAYLOADS'],
 ];
 const WORK_PER_HIT = 512;
 const WORK_PER_FIELD = 64;
@@ -42,14 +42,21 @@ class SearchRequest extends QueryOptions {
     else if (words.takes('WITHSORTKEYS')) this.withSortKeys = true;
     else if (words.takes('INKEYS')) this.inKeys = words.list('INKEYS');
     else if (words.takes('INFIELDS')) this.inFields = words.list('INFIELDS');
-    else if (words.takes('RETURN')) this.returned = returnedFields(new Words(words.list('RETURN')), call);
+    else if (words.takes('RETURN')) addReturned((this.returned ??= []), new Words(words.list('RETURN')), call);
     else if (words.takes('LIMIT')) [this.offset, this.limit] = [words.count('LIMIT'), words.count('LIMIT')];
+    else if (words.takes('FILTER')) this.takeFilter(words, 'FILTER', 2);
+    else if (words.takes('GEOFILTER')) this.takeFilter(words, 'GEOFILTER', 4);
+    // The count is always exact.
+    else if (words.takes('WITHCOUNT') || words.takes('WITHOUTCOUNT')) return;
     else if (words.takes('SORTBY')) {
+      if (this.sortBy !== null) throw new SearchError('Multiple SORTBY steps are not allowed');
       this.sortBy = words.next('SORTBY').replace(/^@/, '');
       this.isDescending = !words.takes('ASC') && words.takes('DESC');
-      // The count is always exact.
-      words.takes('WITHCOUNT');
     } else throw MISSING_OPTIONS.includes(words.keyword) ? notSupported(words.keyword) : words.unknown();
+  }
+
+  private takeFilter(words: Words, option: string, items: number): void {
+    this.filters.push([words.next(option), Array.from({ length: items }, () => words.next(option))]);
   }
 
   order(index: IndexDefinition, query: Query): HitOrder | null {
@@ -68,14 +75,12 @@ class SearchRequest extends QueryOptions {
   }
 }
 
-function returnedFields(words: Words, call: SearchCall): LoadedField[] {
-  const fields: LoadedField[] = [];
+function addReturned(fields: LoadedField[], words: Words, call: SearchCall): void {
   while (!words.isDone) {
     if (fields.length === MAX_FIELDS) throw new SearchError(`ERR RETURN can have at most ${MAX_FIELDS} fields`);
     const source = words.next('RETURN');
     fields.push(fieldToLoad(call, source, words.takes('AS') ? words.next('RETURN') : source));
   }
-  return fields;
 }
 
 /** Runs the command in steps, from the word behind the index on, and writes `call.reply`. Throws SearchError. */

@@ -10,6 +10,7 @@ import { resultOfSteps, type Steps } from '../../../engine/api/command-steps.ts'
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { CURSOR_SHARD, freeEndedCursors } from '../aggregate/cursors.ts';
 import { createEmpty, deleteDocuments, takeChangedKeys } from '../commands/index-changes.ts';
 import { checkRights } from '../index-rights.ts';
 import { checkAllShards } from '../search-call.ts';
@@ -87,6 +88,8 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   const index = new IndexDefinition(words);
   checkClient(ctx, { index });
   checkHeap(ctx, catalog, index.heapBytes);
+  const memory = ctx.spaces[CURSOR_SHARD].index;
+  if (memory !== null) freeEndedCursors(memory, catalog);
   const create = (): void => catalog.put(words, []);
   if (index.skipsAt.size > 0 && !ctx.isRecord) {
     // The server's own commands restore a snapshot, and then no changed keys wait.

@@ -5,6 +5,7 @@ import { JsonError } from '../../json/json-error.ts';
 import { heldPath, parsePath } from '../../json/path/parse-path.ts';
 import { isSingular, type Path } from '../../json/path/path-syntax.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, type NumberType } from '../../vectors/distances.ts';
+import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { numberOf, Words } from '../words.ts';
 
@@ -70,6 +71,17 @@ export class Field {
     return this.flags.has('SORTABLE');
   }
 
+  /** True if it is sorted and grouped in lower case. */
+  get isNormalized(): boolean {
+    const keepsCase = this.jsonPath !== null || this.flags.has('UNF') || this.flags.has('CASESENSITIVE');
+    return this.isSortable && !keepsCase && (this.type === 'TEXT' || this.type === 'TAG');
+  }
+
+  /** True if the index has its values. It has those of a sortable number also with NOINDEX, to sort by them. */
+  get isKept(): boolean {
+    return !this.flags.has('NOINDEX') || (this.type === 'NUMERIC' && this.isSortable);
+  }
+
   /**
    * True if its path can have several matches. Such a vector field has no rows, because a row stands for a document:
    * a query computes the true distances of all its candidates.
@@ -88,6 +100,7 @@ export class IndexDefinition {
   isJson = false;
   prefixes: readonly string[] = [''];
   stopWords = DEFAULT_STOP_WORDS;
+  language = ENGLISH;
   /** The score of each document, by which that of a hit is multiplied. */
   score = 1;
   /** The index is dropped when it was not used for this long. It is 0 for an index that stays. */
@@ -129,7 +142,8 @@ export class IndexDefinition {
     else if (words.takes('STOPWORDS')) this.stopWords = new Set(words.list('STOPWORDS').map(lowerCase));
     else if (words.takes('TEMPORARY')) this.temporarySeconds = words.count('TEMPORARY');
     else if (words.takes('SKIPINITIALSCAN')) this.skipsAt.add(words.position - 1);
-    else if (words.takes('LANGUAGE')) takeLanguage(words);
+    else if (words.takes('LANGUAGE')) this.language = takeLanguage(words);
+    else if (words.takes('INDEXALL')) words.choice('INDEXALL', ['ENABLE', 'DISABLE']);
     else if (words.takes('SCORE')) this.score = words.number('SCORE');
     else if (!words.takes('MAXTEXTFIELDS') && !words.takes('NOHL')) throw words.unknown();
     if (!(this.score >= 0 && this.score <= 1)) throw new SearchError('Invalid score');
@@ -202,11 +216,6 @@ function readVectorOptions(words: Words): VectorOptions {
   if (dimensions < 1 || dimensions > MAX_DIMENSIONS)
     throw new SearchError(`Bad arguments for vector similarity DIM: It must be from 1 to ${MAX_DIMENSIONS}`);
   return { algorithm, numberType, dimensions, metric };
-}
-
-/** Takes the name of a language, which must be English. */
-export function takeLanguage(words: Words): void {
-  if (!words.takes('ENGLISH')) throw notSupported(`the language '${words.next('LANGUAGE')}'`);
 }
 
 /** A path that a command keeps needs its `budget`. Throws SearchError if the path is wrong. */

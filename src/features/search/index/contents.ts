@@ -43,7 +43,7 @@ export class Contents {
   /** Throws BadValue. */
   constructor(index: IndexDefinition, reader: KeyReader) {
     for (const field of index.fields) {
-      if (field.flags.has('NOINDEX') && field.type !== 'NUMERIC') continue;
+      if (!field.isKept) continue;
       const isThere = field.type === 'VECTOR' ? this.addVector(field, reader) : this.addValues(field, reader);
       if (!isThere && field.flags.has('INDEXMISSING'))
         this.texts.push({ space: MISSING_SPACE, field, texts: [String(field.number)] });

@@ -11,11 +11,11 @@ import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
+import type { Language } from '../languages/languages.ts';
 import { Blocks } from './blocks.ts';
 import { TEXT_SPACE } from './contents.ts';
 import { bytesOfText } from './key-reader.ts';
 import { Postings } from './postings.ts';
-import { stemOf } from './tokens.ts';
 
 const ROOT = { table: 0, ordered: 1, stems: 2 } as const;
 const TERM = { hash: 0, keyBytes: 1, postings: 2, stemHash: 3 } as const;
@@ -74,7 +74,7 @@ export class Dictionary extends Blocks {
    * Adds a term that is absent, for a key of a memory rule or -1. Returns 0 if there is no memory. It must get a
    * document, or be dropped.
    */
-  add(root: number, space: number, text: string, rule: number): number {
+  add(root: number, space: number, text: string, rule: number, language: Language): number {
     const { arena, ordered, stems, table } = this;
     const tableRoot = this.word(root, ROOT.table);
     const orderedRoot = this.word(root, ROOT.ordered);
@@ -92,7 +92,8 @@ export class Dictionary extends Blocks {
     copyInto(this.bufferOf(term), this.startOf(term) + KEY_AT, this.key, 0, this.keyBytes);
     table.insert(tableRoot, hash, term);
     ordered.insert(orderedRoot, this.orderOfKey(), term);
-    this.setWord(term, TERM.stemHash, (space === TEXT_SPACE ? this.hashOfText(stemOf(text)) : 0) | (rule + 1));
+    const stemHash = space === TEXT_SPACE ? this.hashOfText(language.documentStem(text)) : 0;
+    this.setWord(term, TERM.stemHash, stemHash | (rule + 1));
     if (space !== TEXT_SPACE) return term;
     this.probedTerm = term;
     stems.insert(stemsRoot, this.word(term, TERM.stemHash) & ~RULE_MASK, term);
@@ -140,8 +141,8 @@ export class Dictionary extends Blocks {
     return this.bufferOf(term).toString('latin1', start + SPACE_BYTES, start + this.word(term, TERM.keyBytes));
   }
 
-  /** Returns the words that have this stem. */
-  withStem(root: number, stem: string): number[] {
+  /** Returns the words that have this stem, in the language with which they were added. */
+  withStem(root: number, stem: string, language: Language): number[] {
     const { stems } = this;
     const hash = this.hashOfText(stem);
     const terms: number[] = [];
@@ -151,7 +152,7 @@ export class Dictionary extends Blocks {
       has && stems.key() === hash;
       has = stems.next()
     )
-      if (stemOf(this.textOf(stems.entry())) === stem) terms.push(stems.entry());
+      if (language.documentStem(this.textOf(stems.entry())) === stem) terms.push(stems.entry());
     return terms;
   }
 

@@ -417,7 +417,8 @@ export class IndexPart {
    */
   addTerm(space: number, text: string, rule: number): number {
     const { tools } = this;
-    const term = tools.hasRoom(rule) ? tools.dictionary.add(this.get(PART.dictionary), space, text, rule) : 0;
+    if (!tools.hasRoom(rule)) return 0;
+    const term = tools.dictionary.add(this.get(PART.dictionary), space, text, rule, this.index.language);
     if (term !== 0) this.chargeTerm(term, 1);
     return term;
   }

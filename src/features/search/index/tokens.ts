@@ -2,12 +2,9 @@
  * Splits texts into words and tags. All texts are latin1, so a letter beyond ASCII is several characters, all of which
  * belong to words.
  */
-import { stem } from 'porter2';
 import { type Field, lowerCase } from '../definitions/schema.ts';
 
 const BACKSLASH = 92;
-/** Longer words are no English, and are their own stems. */
-const MAX_STEMMED_BYTES = 64;
 
 /** Has 1 for each byte that belongs to words. */
 export const IS_WORD_BYTE = Uint8Array.from(
@@ -52,11 +49,6 @@ export function eachWord(original: string, visit: (word: string) => void): void 
 /** Replaces each backslash and the character behind it by that character. A single backslash at the end stays. */
 export function unescaped(text: string): string {
   return text.replace(/\\(.)/gs, '$1');
-}
-
-/** Returns the stem of a word in lower case. */
-export function stemOf(word: string): string {
-  return word.length > MAX_STEMMED_BYTES ? word : stem(word);
 }
 
 /** Returns a text without the white space of ASCII at its ends. `trim` would also cut the byte 0xa0 off a letter. */

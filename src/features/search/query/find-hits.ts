@@ -5,7 +5,8 @@ import { Nearest } from '../../vectors/nearest.ts';
 import { type Field, jsonPathOf, lowerCase } from '../definitions/schema.ts';
 import { KeyReader } from '../index/key-reader.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
-import { type LoadedField, loadField, numberText } from './load-fields.ts';
+import { numberOf } from '../words.ts';
+import { KEY_FIELD, type LoadedField, loadField, numberText } from './load-fields.ts';
 import { type MatchSink, ShardWalk } from './shard-walk.ts';
 import type { Query, VectorQuery } from './syntax.ts';
 
@@ -88,7 +89,8 @@ function load(
   const reader = readerOf(walk, doc);
   for (const field of wanted.fields) {
     const vector = query.distances[query.distanceNames.indexOf(field.source)];
-    set(field.name, vector === undefined ? loadField(index, reader, field) : distanceText(vector));
+    if (vector !== undefined) set(field.name, distanceText(vector));
+    else set(field.name, field.source === KEY_FIELD ? hit.key : loadField(index, reader, field));
   }
   if (wanted.loadsAll && index.isJson) set('$', reader.text('$', WHOLE_DOCUMENT));
   else if (wanted.loadsAll) reader.eachHashField((name, value) => hit.fields.has(name) || set(name, value));
@@ -255,12 +257,13 @@ class BestHits implements MatchSink {
 }
 
 function sortKeyOf(walk: ShardWalk, doc: number, by: HitOrder['by']): RankedHit['sortKey'] {
-  if ('distanceName' in by || by.type === 'NUMERIC') {
+  if ('distanceName' in by || (by.type === 'NUMERIC' && by.isKept)) {
     const value =
       'distanceName' in by ? walk.binder.distanceOf(doc, by) : walk.part.tools.docs.firstNumber(doc, by.number);
     return Number.isNaN(value) ? null : value;
   }
   const text = readerOf(walk, doc).text(by.path, by.jsonPath);
-  const isNormalized = by.isSortable && !by.flags.has('UNF') && !by.flags.has('CASESENSITIVE');
-  return text !== null && isNormalized ? lowerCase(text) : text;
+  if (text === null) return null;
+  if (by.type === 'NUMERIC') return Number.isNaN(numberOf(text)) ? null : numberOf(text);
+  return by.isNormalized ? lowerCase(text) : text;
 }

@@ -4,6 +4,9 @@ import { type IndexDefinition, jsonPathOf } from '../definitions/schema.ts';
 import type { KeyReader } from '../index/key-reader.ts';
 import type { SearchCall } from '../search-call.ts';
 
+/** This field of a hit is its key. */
+export const KEY_FIELD = '__key';
+
 export interface LoadedField {
   /** Its name in the hit. */
   readonly name: string;

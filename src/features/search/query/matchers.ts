@@ -113,12 +113,15 @@ export class Binder {
 
   word({ text, stem, scope }: WordNode): TermMatcher {
     const { dictionary } = this.part.tools;
-    const { fields } = this.part.index;
+    const { fields, language } = this.part.index;
     const root = this.part.get(PART.dictionary);
     const exact = dictionary.find(root, TEXT_SPACE, text);
     const counts = (term: number, field: number): boolean =>
       isIn(scope, field) && (term === exact || !fields[field].flags.has('NOSTEM'));
-    return this.ofTerms(stem === null ? [exact] : dictionary.withStem(root, stem), counts);
+    if (stem === null) return this.ofTerms([exact], counts);
+    // The stem of a stem may be another one, and the query may have another language than the index.
+    const spelled = stem === text ? [exact] : [exact, dictionary.find(root, TEXT_SPACE, stem)];
+    return this.ofTerms([...spelled, ...dictionary.withStem(root, stem, language)], counts);
   }
 
   /** Returns the distance of a document's nearest vector, with the precision of its field, or NaN if it has none. */
@@ -278,14 +281,14 @@ export class Binder {
     return { ...testing(test), frequency };
   }
 
-  private pattern({ space, scope, prefix, fits }: PatternNode): TermMatcher {
+  private pattern({ space, scope, prefix, fits, passes = 0 }: PatternNode): TermMatcher {
     const { dictionary } = this.part.tools;
     const terms = dictionary.withPrefix(this.part.get(PART.dictionary), space, prefix, MAX_EXPANSIONS);
     const counts: Counts = (_term, field) => isIn(scope, field);
     const isFitting = (term: number): boolean => {
       const text = dictionary.textOf(term);
       if (text.length > MANY_ITEMS) this.budget.allowFor(2 ** 32 + (term >>> 0), text.length);
-      this.budget.spend(WORK.patternTest + text.length * WORK.patternByte);
+      this.budget.spend(WORK.patternTest + text.length * (WORK.patternByte + passes));
       return fits(text);
     };
     if (terms.length < MAX_EXPANSIONS) {

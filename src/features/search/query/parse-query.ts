@@ -9,13 +9,13 @@ import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import { type Field, type FieldType, type IndexDefinition, lowerCase } from '../definitions/schema.ts';
 import { MISSING_SPACE, TEXT_SPACE, tagSpace } from '../index/contents.ts';
-import { eachWord, normalTag, stemOf, unescaped } from '../index/tokens.ts';
+import { eachWord, normalTag, unescaped } from '../index/tokens.ts';
 import { MAX_RESULTS } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import type { QueryOptions } from './query-options.ts';
 import { QueryText } from './query-text.ts';
 import type { Node, Query, Scope, VectorQuery, WordNode } from './syntax.ts';
-import { affixPattern, fuzzyPattern, type WordPattern } from './word-patterns.ts';
+import { affixPattern, fuzzyPattern, type WordPattern, wildcardPattern } from './word-patterns.ts';
 
 /** A step looks up all terms of a query under the latch, and tests each document against all nodes. */
 const MAX_NODES = 4096;
@@ -25,6 +25,7 @@ const MAX_PATTERNS = 128;
 const MAX_DEPTH = 128;
 const MAX_VECTORS = 16;
 const MIN_AFFIX_BYTES = 2;
+const MAX_WILDCARD_BYTES = 1024;
 const METERS: Readonly<Record<string, number | undefined>> = { m: 1, km: 1000, mi: 1609.34, ft: 0.3048 };
 /** These attributes tune an approximate search. An exact one has nothing to tune. */
 const VECTOR_HINTS = ['ef_runtime', 'epsilon', 'hybrid_policy', 'batch_size'];
@@ -40,6 +41,11 @@ function joined(kind: 'and' | 'or', nodes: readonly (Node | null)[]): Node | nul
   return children.length > 1 ? { kind, children } : (children[0] ?? null);
 }
 
+function checkIndexesEmpty(fields: readonly Field[]): void {
+  if (!fields.some(({ flags }) => flags.has('INDEXEMPTY')))
+    throw new SearchError('Use `INDEXEMPTY` in field creation in order to index and query for empty strings');
+}
+
 class QueryParser {
   private readonly in: QueryText;
   private readonly index: IndexDefinition;
@@ -50,6 +56,8 @@ class QueryParser {
   private tags = 0;
   private patterns = 0;
   private depth = 0;
+  /** The number of `@field:` that apply to the present operand. */
+  private modifiers = 0;
 
   constructor(text: string, index: IndexDefinition, options: QueryOptions) {
     this.in = new QueryText(text, options.params);
@@ -64,6 +72,7 @@ class QueryParser {
     let filter = (this.peek() === '' ? null : this.expression(scope)) ?? NONE;
     const nearest = this.in.takes('=>') ? this.nearest() : null;
     if (this.peek() !== '') throw this.in.error();
+    filter = joined('and', [filter, ...this.options.filters.map(([name, items]) => this.filter(name, items))])!;
     if (inKeys !== null) {
       this.countTags(inKeys.length);
       filter = { kind: 'and', children: [{ kind: 'keys', keys: inKeys }, filter] };
@@ -75,6 +84,11 @@ class QueryParser {
     );
     if (taken !== undefined) throw new SearchError(`Property \`${shown(taken)}\` already exists in schema`);
     return { filter, nearest, distances, distanceNames, timeoutMs, otherScorer };
+  }
+
+  private filter(name: string, items: readonly string[]): Node {
+    this.countNode();
+    return items.length === 2 ? this.range(name, items[0], items[1]) : this.circle(name, items);
   }
 
   private peek(): string {
@@ -104,7 +118,7 @@ class QueryParser {
 
   /** Reads what `-`, `~` or `@field:` applies to. */
   private argument(scope: Scope): Node | null {
-    const isAtText = (): boolean => this.peek() === '"' || this.in.isAtWord;
+    const isAtText = (): boolean => this.peek() === '"' || this.in.isAtWord || this.in.isAtNumber;
     if (!this.isOld || !isAtText()) return this.operand(scope);
     return this.sequence(() => this.union(() => this.operand(scope)), isAtText);
   }
@@ -140,25 +154,58 @@ class QueryParser {
       text.expect(')');
       return node;
     }
-    if (text.takesAtOnce('-') || text.takesAtOnce('~')) {
+    if (!text.isAtNumber && (text.takesAtOnce('-') || text.takesAtOnce('~'))) {
       const child = this.argument(scope);
       return child && { kind: char === '-' ? 'not' : 'optional', child };
     }
     if (text.takesAtOnce('@')) return this.fieldQuery(scope);
-    if (char === '"' || char === "'") return this.phrase(scope);
     if (char === '%') return this.fuzzy(scope);
     if (text.takesAtOnce('ismissing(')) return this.missing();
-    if (!this.isOld && /^w'[^']*'/.test(text.text.slice(text.at, text.at + 1024))) throw notSupported("w'pattern'");
-    const isOpenBefore = text.takesAtOnce('*');
-    if (isOpenBefore && !text.isAtWord && text.char !== '$') return { kind: 'all' };
-    const word = lowerCase(text.wordOrParam());
-    const isOpenBehind = text.takesAtOnce('*');
-    if (isOpenBefore || isOpenBehind) return this.affix(TEXT_SPACE, scope, word, isOpenBefore, isOpenBehind);
-    return this.index.stopWords.has(word) ? null : this.word(word, scope, !this.options.isVerbatim);
+    if (text.isAtWildcard(this.isOld ? 'oldWord' : 'word'))
+      return this.pattern(TEXT_SPACE, scope, wildcardPattern(lowerCase(this.wildcard())));
+    return this.term(scope);
   }
 
-  private word(text: string, scope: Scope, isStemmed: boolean): WordNode {
-    return { kind: 'word', text, stem: isStemmed ? stemOf(text) : null, scope };
+  /** Reads `*`, a word or a phrase, perhaps with a star at either end. */
+  private term(scope: Scope): Node | null {
+    const text = this.in;
+    const isOpenBefore = text.takesAtOnce('*');
+    const isQuoted = text.char === '"' || (text.char === "'" && !this.isOld);
+    if (isOpenBefore && !isQuoted && !text.isAtWord && text.char !== '$') {
+      if (this.modifiers > 0) throw text.error('* cannot be limited to a field');
+      return { kind: 'all' };
+    }
+    const raw = isQuoted ? this.quoted() : (text.number() ?? text.wordOrParam());
+    const isOpenBehind = text.takesAtOnce('*');
+    if (isOpenBefore || isOpenBehind)
+      return this.affix(TEXT_SPACE, scope, lowerCase(isQuoted ? unescaped(raw) : raw), isOpenBefore, isOpenBehind);
+    if (raw === '') return this.emptyWord(scope);
+    return isQuoted ? this.phrase(raw, scope) : this.word(lowerCase(raw), scope, !this.options.isVerbatim);
+  }
+
+  private word(text: string, scope: Scope, isStemmed: boolean): WordNode | null {
+    const { index, options } = this;
+    if (index.stopWords.has(text) && !options.keepsStopWords) return null;
+    return { kind: 'word', text, stem: isStemmed ? (options.language ?? index.language).queryStem(text) : null, scope };
+  }
+
+  private emptyWord(scope: Scope): WordNode {
+    const fields = this.index.fields.filter(({ type, number }) => type === 'TEXT' && (scope?.has(number) ?? true));
+    if (fields.length > 0) checkIndexesEmpty(fields);
+    return { kind: 'word', text: '', stem: null, scope };
+  }
+
+  /** Reads `w'pattern'`, perhaps in double quotes, and returns the pattern. */
+  private wildcard(): string {
+    const text = this.in;
+    if (this.isOld) throw text.error("w'pattern' needs DIALECT 2");
+    const hasQuotes = text.takesAtOnce('"');
+    text.expect('w');
+    const inside = this.quoted();
+    if (hasQuotes) text.expect('"');
+    const pattern = /^\$\w+$/.test(inside) ? text.valueOf(inside) : inside;
+    if (pattern.length > MAX_WILDCARD_BYTES) throw text.error(`a pattern can have at most ${MAX_WILDCARD_BYTES} bytes`);
+    return pattern;
   }
 
   private affix(space: number, scope: Scope, part: string, isOpenBefore: boolean, isOpenBehind: boolean): Node {
@@ -188,13 +235,12 @@ class QueryParser {
     return inside;
   }
 
-  private phrase(scope: Scope): Node | null {
-    const inside = this.quoted();
-    if (inside === '') return this.word('', scope, false);
+  private phrase(inside: string, scope: Scope): Node | null {
     const words: WordNode[] = [];
-    eachWord(inside, (word) => {
+    eachWord(inside, (text) => {
       this.countNode();
-      if (!this.index.stopWords.has(word)) words.push(this.word(word, scope, false));
+      const word = this.word(text, scope, false);
+      if (word !== null) words.push(word);
     });
     return words.length > 1 ? { kind: 'phrase', words, scope } : (words[0] ?? null);
   }
@@ -215,14 +261,14 @@ class QueryParser {
   }
 
   /**
-   * Returns the field if it is indexed with this type. Otherwise dialect 1 returns null, for no hits, and dialect 2
-   * throws.
+   * Returns the field if it is indexed with this type, and otherwise null, for no hits. Dialect 2 throws if the schema
+   * has no such field of this type.
    */
   private fieldOfType(name: string, type: FieldType): Field | null {
     const field = this.isOld ? this.index.field(name) : this.knownField(name);
-    if (field?.type === type && !field.flags.has('NOINDEX')) return field;
+    if (field?.type === type) return field.flags.has('NOINDEX') ? null : field;
     if (this.isOld) return null;
-    throw this.in.error(`expected ${shown(name)} to be an indexed ${type} field`);
+    throw this.in.error(`expected ${shown(name)} to be a ${type} field`);
   }
 
   private fieldQuery(outer: Scope): Node | null {
@@ -240,7 +286,10 @@ class QueryParser {
     if (names.length === 1 && this.in.takes('[')) return this.brackets(names[0]);
     const numbers = names.map((name) => this.fieldOfType(name, 'TEXT')?.number ?? -1);
     const isNarrowed = outer !== null && (!this.isOld || this.options.inFields !== null);
-    return this.argument(new Set(isNarrowed ? numbers.filter((number) => outer.has(number)) : numbers));
+    this.modifiers++;
+    const node = this.argument(new Set(isNarrowed ? numbers.filter((number) => outer.has(number)) : numbers));
+    this.modifiers--;
+    return node;
   }
 
   /** LangChain does not escape the dot in `@metadata.year`. */
@@ -270,8 +319,16 @@ class QueryParser {
     const patterns: Node[] = [];
     do {
       this.countTags(1);
+      if (this.in.isAtWildcard('tag')) {
+        this.countNode();
+        const pattern = this.wildcard();
+        if (field !== null)
+          patterns.push(this.pattern(tagSpace(field), null, wildcardPattern(normalTag(field, pattern))));
+        continue;
+      }
       const { tag, isOpenBefore, isOpenBehind } = this.tag();
       if (field === null) continue;
+      if (tag === '') checkIndexesEmpty([field]);
       if (!isOpenBefore && !isOpenBehind) texts.push(normalTag(field, tag));
       else {
         this.countNode();
@@ -296,11 +353,13 @@ class QueryParser {
     let isOpenBehind = false;
     for (let at = 0; at < raw.length; at++) {
       if (raw.charCodeAt(at) <= 32) continue;
+      if (isOpenBehind || '{$'.includes(raw[at])) throw text.error('inside a tag, *, { and $ need a backslash');
       isOpenBehind = raw[at] === '*';
       if (raw[at] === '\\') at++;
       end = at + 1;
     }
     if (end === 0) throw text.error();
+    if (raw[0] === '%' && raw[end - 1] === '%') throw text.error('tags have no fuzzy matching');
     return { tag: unescaped(raw.slice(0, end - +isOpenBehind)), isOpenBefore, isOpenBehind };
   }
 
@@ -325,7 +384,8 @@ class QueryParser {
       return this.addVector({ kind: 'vectorRange' as const, radius, ...this.vectorQuery(name, items[2]) });
     }
     if (items.length === 4) return this.circle(name, items);
-    if (items.length === 2 || (items.length === 1 && !this.isOld)) return this.range(name, items[0], items.at(-1)!);
+    if (items.length === 2 || (items.length === 1 && !this.isOld && items[0][0] !== '('))
+      return this.range(name, items[0], items.at(-1)!);
     throw this.in.error();
   }
 
@@ -384,7 +444,7 @@ class QueryParser {
     }
     if (text.takes('=>')) {
       text.expect('{');
-      this.attributes(nearest);
+      if (this.attributes(nearest) !== 1) throw notSupported('the attribute $weight of KNN');
     }
     return nearest;
   }

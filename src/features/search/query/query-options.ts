@@ -1,5 +1,5 @@
 /** The options that decide how a query is read and run. FT.SEARCH and FT.AGGREGATE share them. */
-import { takeLanguage } from '../definitions/schema.ts';
+import { type Language, takeLanguage } from '../languages/languages.ts';
 import { DEFAULT_TIMEOUT_MS } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import type { Words } from '../words.ts';
@@ -8,6 +8,9 @@ import type { Words } from '../words.ts';
 export class QueryOptions {
   dialect = 1;
   isVerbatim = false;
+  keepsStopWords = false;
+  /** It is null for that of the index. */
+  language: Language | null = null;
   /** It is 0 for none. */
   timeoutMs = DEFAULT_TIMEOUT_MS;
   /** See Query. */
@@ -15,13 +18,16 @@ export class QueryOptions {
   readonly params = new Map<string, string>();
   inKeys: readonly string[] | null = null;
   inFields: readonly string[] | null = null;
+  /** FILTER and GEOFILTER of FT.SEARCH: a field, and what a query has in the brackets behind it. */
+  readonly filters: (readonly [name: string, items: readonly string[]])[] = [];
 
   /** Returns true if it has taken an option from `words`. */
   take(words: Words): boolean {
     if (words.takes('VERBATIM')) this.isVerbatim = true;
+    else if (words.takes('NOSTOPWORDS')) this.keepsStopWords = true;
     else if (words.takes('TIMEOUT')) this.timeoutMs = words.count('TIMEOUT');
     else if (words.takes('PARAMS')) this.addParams(words.list('PARAMS'));
-    else if (words.takes('LANGUAGE')) takeLanguage(words);
+    else if (words.takes('LANGUAGE')) this.language = takeLanguage(words);
     else if (words.takes('SCORER')) this.otherScorer = words.takes('BM25STD') ? null : words.next('SCORER');
     else if (words.takes('DIALECT')) {
       this.dialect = words.count('DIALECT');

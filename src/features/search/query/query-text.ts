@@ -12,6 +12,17 @@ const SYNTAX = '()[]{}|-~*%"@$:;';
  */
 const MAX_REPEATED_BYTES = 64 * 1024;
 
+/** A number with a sign or a fraction is one word. Other numbers are words anyway. */
+const NUMBER = /-\d+(?:\.\d+)?|\d+\.\d+/y;
+/** How `w'pattern'` begins. */
+const WILDCARD = {
+  tag: /w'/y,
+  // Redis's documentation puts double quotes around it.
+  word: /w'(?=[^']*')|"w'(?:[^'"\\]|\\.){0,2048}'"/sy,
+  // In dialect 1 a single quote is like a space, so only this much is certainly meant as a pattern.
+  oldWord: /"?w'(?=[^' ]{0,2048}[*?$])[^' ]{1,2048}'/y,
+} as const;
+
 /** A cursor in one query; `at` is its offset. It bounds the bytes that repeated parameters can add. */
 export class QueryText {
   readonly text: string;
@@ -32,6 +43,21 @@ export class QueryText {
 
   get isAtWord(): boolean {
     return IS_WORD_BYTE[this.text.charCodeAt(this.at)] === 1 || (this.char === '\\' && this.at + 1 < this.text.length);
+  }
+
+  get isAtNumber(): boolean {
+    return this.match(NUMBER) !== null;
+  }
+
+  /** Returns true if `w'pattern'` comes next, after spaces. */
+  isAtWildcard(place: keyof typeof WILDCARD): boolean {
+    this.skipSpaces();
+    return this.match(WILDCARD[place]) !== null;
+  }
+
+  private match(sticky: RegExp): string | null {
+    sticky.lastIndex = this.at;
+    return sticky.exec(this.text)?.[0] ?? null;
   }
 
   error(why = ''): SearchError {
@@ -73,6 +99,13 @@ export class QueryText {
     while (this.isAtWord) this.at += this.char === '\\' ? 2 : 1;
     if (this.at === start) throw this.error();
     return unescaped(this.text.slice(start, this.at));
+  }
+
+  /** Takes a number with a sign or a fraction, or returns null. */
+  number(): string | null {
+    const number = this.match(NUMBER);
+    this.at += number?.length ?? 0;
+    return number;
   }
 
   /** Takes a word, or a parameter and returns its value. */

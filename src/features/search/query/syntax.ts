@@ -19,6 +19,8 @@ export interface PatternNode {
   readonly scope: Scope;
   readonly prefix: string;
   readonly fits: (text: string) => boolean;
+  /** See WordPattern. */
+  readonly passes?: number;
 }
 
 export interface VectorQuery {

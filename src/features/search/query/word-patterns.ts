@@ -1,22 +1,63 @@
 /** Tests of words for the patterns of a query. Texts are UTF-8 bytes as latin1. */
+import { isUtf8 } from 'node:buffer';
+import { unescaped } from '../index/tokens.ts';
 
 export interface WordPattern {
   /** All words that fit begin with it. */
   readonly prefix: string;
   readonly fits: (text: string) => boolean;
+  /** How often `fits` may compare each letter of a word, if that depends on the pattern. */
+  readonly passes?: number;
 }
 
-/** Longer words fit no fuzzy or wildcard pattern, so that one test takes little time. */
+/** Longer words fit no fuzzy pattern, so that one test takes little time. */
 const MAX_COMPARED_BYTES = 256;
 
+/** Each byte of a text that is not UTF-8 is a letter. */
 function lettersOf(text: string): ArrayLike<string> {
-  return /[\x80-\xff]/.test(text) ? [...Buffer.from(text, 'latin1').toString()] : text;
+  if (!/[\x80-\xff]/.test(text)) return text;
+  const bytes = Buffer.from(text, 'latin1');
+  return isUtf8(bytes) ? [...bytes.toString()] : text;
 }
 
 /** Returns the pattern for `part*`, `*part` or `*part*`. */
 export function affixPattern(part: string, isOpenBefore: boolean, isOpenBehind: boolean): WordPattern {
   if (!isOpenBefore) return { prefix: part, fits: (text) => text.startsWith(part) };
   return { prefix: '', fits: isOpenBehind ? (text) => text.includes(part) : (text) => text.endsWith(part) };
+}
+
+const ANY_LETTER = 0;
+const ANY_LETTERS = 1;
+
+/** Returns the pattern of `w'…'`: `?` is one letter, `*` is any number of them, and a backslash escapes. */
+export function wildcardPattern(pattern: string): WordPattern {
+  const letters = lettersOf(pattern);
+  const parts: (string | typeof ANY_LETTER | typeof ANY_LETTERS)[] = [];
+  for (let i = 0; i < letters.length; i++) {
+    if (letters[i] === '\\' && i + 1 < letters.length) parts.push(letters[++i]);
+    else parts.push(letters[i] === '*' ? ANY_LETTERS : letters[i] === '?' ? ANY_LETTER : letters[i]);
+  }
+  const fits = (text: string): boolean => {
+    const word = lettersOf(text);
+    // After a mismatch only the last star takes one more letter: earlier ones could gain nothing by that.
+    let [part, at, behindStar, starEnd] = [0, 0, -1, 0];
+    while (at < word.length) {
+      if (parts[part] === ANY_LETTERS) {
+        behindStar = ++part;
+        starEnd = at;
+      } else if (parts[part] === ANY_LETTER || parts[part] === word[at]) {
+        part++;
+        at++;
+      } else if (behindStar < 0) return false;
+      else {
+        part = behindStar;
+        at = ++starEnd;
+      }
+    }
+    while (parts[part] === ANY_LETTERS) part++;
+    return part === parts.length;
+  };
+  return { prefix: unescaped(/^(?:[^*?\\]|\\.)*/s.exec(pattern)![0]), fits, passes: parts.length };
 }
 
 /**

@@ -39,6 +39,7 @@ async function useServer(createServer, options) {
     assert.strictEqual(await send(server, 'FT.CREATE shoes ON JSON PREFIX 1 shoe: SCHEMA $.name AS name TEXT'), '+OK');
     assert.strictEqual(await server.db.async.call('JSON.SET', 'shoe:1', '$', '{"name":"running"}'), 'OK');
     assert.strictEqual(await send(server, 'FT.SEARCH shoes run NOCONTENT'), FOUND);
+    assert.strictEqual(await send(server, 'FT.SEARCH shoes runningen NOCONTENT LANGUAGE german'), FOUND);
     assert.strictEqual(await send(server, 'SAVE'), '+OK');
     assert.ok(existsSync(join(options.dir, 'dump.rdb')));
   } finally {

@@ -45,6 +45,7 @@ test('ftSearch gives keys, fields, scores and distances', () => {
   expectResult(db.buffers.ftSearch('shoes', '*=>[KNN $k @look $v AS d]', nearest).documents, [
     { id: Buffer.from('boot:2'), value: { d: Buffer.from('4'), look: blobOf([0, 1]) } },
   ]);
+  expectResult(db.ftSearch('shoes', 'boot', { filter: [['cost', '(15', 30]], language: 'english' }).total, 1);
   expect(() => db.ftSearch('shoes', '@cost:[')).toThrow('Syntax error');
 });
 
@@ -66,7 +67,8 @@ test('ftAggregate takes steps, and gives rows or a cursor', async () => {
   const open = () => db.async.ftAggregate('shoes', '*', steps, { params, withcursor: true, count: 1 });
   const first = await open();
   expectResult(first.results, [all.results[0]]);
-  expectResult(db.ftCursorRead('shoes', first.cursor), { ...all, results: [all.results[1]], cursor: 0 });
+  expectResult(db.ftCursorRead('shoes', first.cursor), { ...all, results: [all.results[1]], cursor: first.cursor });
+  expectResult(db.ftCursorRead('shoes', first.cursor), { ...all, results: [], cursor: 0 });
   expectResult(db.ftCursorDel('shoes', (await open()).cursor), 'OK');
 });
 

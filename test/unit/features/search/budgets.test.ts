@@ -104,6 +104,21 @@ test('patterns count their work also for few terms', () => {
   expect(server.keys(query(128), 'DIALECT', 2)).toBe(`-${TOO_MUCH_WORK}`);
 });
 
+test('a wildcard counts the work of each start that it may try', () => {
+  const { server } = setUp();
+  server.line('FT.CREATE i SCHEMA t TAG');
+  server.call('HSET', 'k', 't', `${'a'.repeat(2 ** 20)}b`);
+  const search = (letters: number): Reply => server.keys(`@t:{w'*${'a'.repeat(letters)}b'}`, 'DIALECT', 2);
+  expect([search(5), search(1000)]).toEqual([['k'], `-${TOO_MUCH_WORK}`]);
+  expect(search(2000)).toMatch(/at most 1024 bytes/);
+});
+
+test('the filters of FT.SEARCH count as parts of its query', () => {
+  const { server } = setUp();
+  server.line('FT.CREATE i SCHEMA n NUMERIC');
+  expect(server.keys('*', ...numbers(5000).flatMap(() => ['FILTER', 'n', 0, 1]))).toMatch(/at most 4096 parts/);
+});
+
 test('a query fails if a match has changed and finds no memory, also in the last step', () => {
   const { server, ctx } = setUp();
   server.line('FT.CREATE i SCHEMA t TEXT');

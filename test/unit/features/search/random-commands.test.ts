@@ -50,7 +50,7 @@ const PIECES = [
   ...'( ) [ ] { } | - ~ * % " \' \\ $ @ : ; , => = != <= $v $p $weight @n @tags @body @v @place KNN AS VECTOR_RANGE'.split(
     ' ',
   ),
-  ..."0 -1 1e999 nan inf 4294967296 km the run ismissing( w' é \0 SORTBY LIMIT RETURN INKEYS INFIELDS DIM TAG $..*".split(
+  ..."0 -1 1e999 nan inf 4294967296 km the run ismissing( w' ? -1.5 FILTER LANGUAGE é \0 SORTBY LIMIT RETURN INKEYS INFIELDS DIM TAG $..*".split(
     ' ',
   ),
   ' ',

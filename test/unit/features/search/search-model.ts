@@ -157,6 +157,8 @@ function randomLeaf(random: SeededChoice, vector: number[]): Filter {
     [`"${word} ${next}"`, (doc) => hasPhrase(doc.title) || hasPhrase(doc.body)],
     [`${word.slice(0, 3)}*`, anyWord((one) => one.startsWith(word.slice(0, 3)))],
     [`*${word.slice(-2)}`, anyWord((one) => one.endsWith(word.slice(-2)))],
+    [`w'?${word.slice(1, 3)}*'`, anyWord((one) => one.slice(1, 3) === word.slice(1, 3))],
+    ["@tags:{w'*b?' | w'x?y'}", ({ tags }) => tags?.some((one) => one === 'abc' || one === 'x y') === true],
     ['%log%', anyWord((one) => one === 'dog' || one === 'fog')],
     [`@tags:{${tag} | b}`, ({ tags }) => tags?.some((one) => one === tag || one === 'b') === true],
     ['@tags:{ab*}', ({ tags }) => tags?.some((one) => one.startsWith('ab')) === true],
@@ -185,6 +187,12 @@ export function randomQuery(random: SeededChoice): { words: Word[]; answer(docum
   const k = random.chance(1 / 4) ? random.between(1, 8) : 0;
   const [offset, limit, sign] = [random.between(0, 1), random.one([3, 100]), random.one([1, -1])];
   const query = k === 0 ? [text, 'SORTBY', 'n', sign > 0 ? 'ASC' : 'DESC'] : [`${text}=>[KNN ${k} @v $v]`];
+  const least = random.chance(1 / 4) ? random.between(0, 19) : null;
+  const isNear = random.chance(1 / 8);
+  if (least !== null) query.push('FILTER', 'n', `(${least}`, '+inf');
+  if (isNear) query.push('GEOFILTER', 'place', '3', '0', '150', 'km');
+  const passes = ({ n, place }: Document): boolean =>
+    (least === null || (n !== null && n > least)) && (!isNear || (place !== null && place[0] >= 2));
   const rank = (doc: Document): number =>
     k > 0 ? squaredDistance(doc.vector!, vector) : doc.n === null ? 1e9 : sign * doc.n;
   return {
@@ -204,7 +212,7 @@ export function randomQuery(random: SeededChoice): { words: Word[]; answer(docum
       2,
     ],
     answer(documents) {
-      const found = documents.filter((doc) => matches(doc) && (k === 0 || doc.vector !== null));
+      const found = documents.filter((doc) => matches(doc) && passes(doc) && (k === 0 || doc.vector !== null));
       if (k === 0 && sign < 0) found.reverse();
       const hits = found.sort((a, b) => rank(a) - rank(b)).slice(0, k || undefined);
       return [hits.length, ...hits.slice(offset, offset + limit).map(({ key }) => key)];
