@@ -8,7 +8,9 @@
  *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
  */
 import { globSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { type OutputChunk, type OutputOptions, type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { STEMMER_MODULES } from '../src/features/search/languages/languages.ts';
@@ -118,11 +120,24 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
   };
 }
 
-/** Returns the code that stands for load-stemmer.ts. A bundler finds only the modules that are spelled out. */
+/**
+ * Returns the code that stands for load-stemmer.ts. The stemmers are packed texts: as modules they would add almost a
+ * megabyte to the package, and each start would parse them.
+ */
 function stemmerLoader(): string {
-  const loaders = [...STEMMER_MODULES.values()].map((name) => `${name}: () => require('@orama/stemmers/${name}')`);
-  return `/*! @orama/stemmers, by OramaSearch Inc: Apache-2.0, https://www.apache.org/licenses/LICENSE-2.0 */
-    export const loadStemmer = (name) => ({ ${loaders.join(', ')} })[name]();`;
+  const { resolve } = createRequire(import.meta.url);
+  const pack = (name: string): string => gzipSync(readFileSync(resolve(`@orama/stemmers/${name}`))).toString('base64');
+  const packed = Object.fromEntries([...STEMMER_MODULES.values()].map((name) => [name, pack(name)]));
+  return `/*! @orama/stemmers: Apache-2.0, https://www.apache.org/licenses/LICENSE-2.0 */
+    const PACKED = ${JSON.stringify(packed)};
+    const loaded = {};
+    export function loadStemmer(name) {
+      if (loaded[name] !== undefined) return loaded[name];
+      const members = {};
+      const code = process.getBuiltinModule('node:zlib').gunzipSync(Buffer.from(PACKED[name], 'base64'));
+      new Function('exports', code.toString())(members);
+      return (loaded[name] = members);
+    }`;
 }
 
 /**
