@@ -23,6 +23,7 @@ export const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   geo: 'Places',
   json: 'JSON documents',
   search: 'Search',
+  suggestion: 'Suggestions',
   bf: 'Bloom filters',
   'vector-set': 'Vector sets',
   generic: 'Keys of any type',

@@ -336,6 +336,27 @@ export interface ServerSettings {
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
   /** Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker. Default: no. */
   'cluster-ports'?: boolean | 'yes' | 'no';
+  /** Milliseconds of work after which a query without TIMEOUT gets an error. 0 = no limit. Default: 30000. */
+  'search-timeout'?: number;
+  /** The dialect of a query without DIALECT. Default: 1. */
+  'search-default-dialect'?: number;
+  /** The scorer of a query without SCORER. Redis 8 has BM25STD, Redis Stack had TFIDF. Default: BM25STD. */
+  'search-default-scorer'?:
+    | 'BM25STD'
+    | 'BM25STD.NORM'
+    | 'BM25STD.TANH'
+    | 'BM25'
+    | 'TFIDF'
+    | 'TFIDF.DOCNORM'
+    | 'DISMAX'
+    | 'DOCSCORE'
+    | 'HAMMING';
+  /** Maximum of offset plus count in the LIMIT of FT.SEARCH. More than a million counts as a million. Default: 1000000. */
+  'search-max-search-results'?: number;
+  /** A prefix, suffix or infix with fewer bytes finds nothing. Default: 2. */
+  'search-min-prefix'?: number;
+  /** Milliseconds after which a cursor that nobody reads is deleted. MAXIDLE can only choose less. Default: 300000. */
+  'search-cursor-max-idle'?: number;
   /** TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none. Default: 0. */
   'http-port'?: number;
   /** Addresses of the HTTP port, as in bind. Default: 127.0.0.1 -::1. */

@@ -36,6 +36,11 @@ export function configSetCommand(session: Session, args: Args, reply: ReplyWrite
   if (args.count % 2 !== 0) return reply.error(ERR.SYNTAX);
   const pairs: [string, string][] = [];
   for (let i = 2; i < args.count; i += 2) pairs.push([args.text(i), args.text(i + 1)]);
+  setSettings(session, pairs, reply);
+}
+
+/** Does what CONFIG SET does with these names and values, and replies. */
+export function setSettings(session: Session, pairs: readonly [string, string][], reply: ReplyWriter): void {
   const { settings, control, users, loading, asyncLoading, userKeeper } = session.server;
   const given = pairs.map(([name]) => name.toLowerCase());
   const keeper = given.includes('requirepass') ? userKeeper : undefined;

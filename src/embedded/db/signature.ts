@@ -92,7 +92,7 @@ function addOptions(parts: Part[], argument: MethodArgument): void {
   const { token, arguments: inner } = argument;
   if (token !== undefined || inner === undefined) {
     const name = token !== undefined && /^[A-Z]/i.test(token) ? token.toLowerCase() : argument.name;
-    parts.push({ kind: 'option', name: camelCase(name), argument });
+    parts.push({ kind: 'option', name: argument.property ?? camelCase(name), argument });
   } else if (argument.type === 'block' && isTuple(inner)) {
     // The word of the first element stands for the block: BYRADIUS radius unit.
     const [{ token: word, ...first }, ...others] = inner;

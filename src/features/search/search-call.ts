@@ -4,11 +4,12 @@
  * with Raft after the proof of a read.
  */
 
+import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { type CommandSpec, replyingErrors } from '../../engine/api/command-spec.ts';
-import { resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
+import { NO_LATCH, resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { catalogOf } from './definitions/catalog.ts';
@@ -22,9 +23,6 @@ export { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 /** A query begins again at most this often because its index was replaced. */
 const MAX_ATTEMPTS = 8;
 const REPLACED = 'TRYAGAIN The data of the index was replaced during the query';
-/** The max of offset plus limit, and of the k of KNN. */
-export const MAX_RESULTS = 1_000_000;
-export const DEFAULT_TIMEOUT_MS = 30_000;
 
 /** Thrown by a step that finds another index than the steps before it. */
 export class IndexReplaced extends Error {}
@@ -59,6 +57,10 @@ export class SearchCall {
     this.uptimeMs = uptimeMs;
   }
 
+  get settings(): SettingsStore {
+    return this.ctx.session!.server.settings;
+  }
+
   /**
    * Runs work within one step whose time counts. Throws SearchError, also in the midst of it, after the timeout, which
    * is 0 for none.
@@ -75,6 +77,15 @@ export class SearchCall {
     } finally {
       this.budget.watch = null;
       this.spentMs += this.uptimeMs() - beganMs;
+    }
+  }
+
+  /** Releases the latch, and runs steps that need none. Their time counts as that of `timed` does. */
+  *timedSteps<Result>(timeoutMs: number, steps: Steps<Result>): Steps<Result> {
+    for (;;) {
+      yield NO_LATCH;
+      const step = this.timed(timeoutMs, () => steps.next());
+      if (step.done === true) return step.value;
     }
   }
 

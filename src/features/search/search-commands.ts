@@ -1,23 +1,21 @@
 /** The table of the search commands. `since` is the version of RediSearch, as in Redis. */
 import { helpCommand } from '../../commands/server/help-command.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
-import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
   COUNT_OPTION,
   commandFamily,
   container,
   integer,
+  NONDETERMINISTIC,
   optionalToken,
   text,
   token,
 } from '../../engine/api/spec-parts.ts';
-import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { cursorDel, cursorRead } from './aggregate/cursor-commands.ts';
 import { CURSOR_SHARD } from './aggregate/cursors.ts';
 import { ftAggregate } from './aggregate/ft-aggregate.ts';
+import { ftConfigGet, ftConfigSet } from './commands/ft-config.ts';
 import { ftInfo, ftTagvals } from './commands/ft-info.ts';
 import { ftSearch } from './commands/ft-search.ts';
 import {
@@ -32,8 +30,16 @@ import {
   ftList,
 } from './definitions/define-indexes.ts';
 import { redisNamesOf } from './definitions/redis-records.ts';
-import { DEFAULT_TIMEOUT_MS, MAX_RESULTS, type QueryCommand, queryHandlers } from './search-call.ts';
-import { AGGREGATE_ARGUMENTS, CREATE_ARGUMENTS, FIELDS, INDEX, SEARCH_ARGUMENTS } from './search-syntax.ts';
+import { ftHybrid } from './hybrid/ft-hybrid.ts';
+import { type QueryCommand, queryHandlers } from './search-call.ts';
+import {
+  AGGREGATE_ARGUMENTS,
+  CREATE_ARGUMENTS,
+  FIELDS,
+  HYBRID_ARGUMENTS,
+  INDEX,
+  SEARCH_ARGUMENTS,
+} from './search-syntax.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
@@ -105,28 +111,6 @@ function cursorCommand(
   });
 }
 
-/** What FT.CONFIG GET shows. None of it can be changed. */
-const CONFIG = {
-  DEFAULT_DIALECT: 1,
-  MAXSEARCHRESULTS: MAX_RESULTS,
-  MINPREFIX: 2,
-  ON_TIMEOUT: 'fail',
-  TIMEOUT: DEFAULT_TIMEOUT_MS,
-};
-
-function configGet(_session: Session, args: Args, reply: ReplyWriter): void {
-  const found = Object.entries(CONFIG).filter(([name]) =>
-    globMatch(args.buf, args.starts[2], args.ends[2], Buffer.from(name), 0, name.length, true),
-  );
-  if (reply.resp === 3) reply.map(found.length);
-  else reply.array(found.length);
-  for (const [name, value] of found) {
-    if (reply.resp === 2) reply.array(2);
-    reply.bulkText(name);
-    reply.bulkText(String(value));
-  }
-}
-
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   definer('ft.create', -5, ['denyoom'], ftCreate, 'Creates an index of hashes or JSON documents.', CREATE_ARGUMENTS, {
     steps: createSteps,
@@ -166,6 +150,12 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     'Filters, groups and sorts the documents that match a query.',
     AGGREGATE_ARGUMENTS,
   ),
+  {
+    ...query('ft.hybrid', -7, ftHybrid, 'Searches by words and by a vector, and merges the hits.', HYBRID_ARGUMENTS),
+    since: '8.4.0',
+    // The reply says how long the command took.
+    tips: NONDETERMINISTIC,
+  },
   container('search', 'ft.cursor', '1.1.0', 'The cursors of FT.AGGREGATE.', [
     cursorCommand('read', -4, cursorRead, 'Returns the next rows of a cursor.', [COUNT_OPTION]),
     cursorCommand('del', 4, cursorDel, 'Deletes a cursor.', []),
@@ -185,19 +175,25 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     ),
   ]),
   query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
-  container('search', 'ft.config', '1.0.0', 'The fixed options of search.', [
+  container('search', 'ft.config', '1.0.0', 'The settings of search, under their older names.', [
     family('get', '1.0.0', 3, ['module'], [], {
       summary: 'Returns options of search.',
       complexity: 'O(1)',
       arguments: [text('option')],
-      session: configGet,
+      session: ftConfigGet,
+    }),
+    family('set', '1.0.0', 4, ['admin', 'noscript', 'module'], [], {
+      summary: 'Changes an option of search.',
+      complexity: 'O(1)',
+      arguments: [text('option'), text('value')],
+      session: ftConfigSet,
     }),
     helpCommand(
       'FT.CONFIG',
       '1.0.0',
       'search',
       ['search'],
-      ['GET <option>', '    The options whose names fit a pattern.'],
+      ['GET <option>', '    The options whose names fit a pattern.', 'SET <option> <value>', '    Change one.'],
     ),
   ]),
 ];

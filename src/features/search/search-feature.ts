@@ -1,7 +1,10 @@
 /** The feature search: indexes of hashes and JSON documents, with the commands of RediSearch. */
 import type { Feature } from '../../server/main/feature.ts';
 import { SEARCH_COMMANDS } from './search-commands.ts';
+import { SEARCH_SETTINGS } from './search-settings.ts';
 import { searchPart } from './search-upkeep.ts';
+import { SUGGESTION_COMMANDS } from './suggestions/suggestion-commands.ts';
+import { SUGGESTIONS_TYPE } from './suggestions/suggestions-type.ts';
 
 declare module '../../engine/stats/info-source.ts' {
   interface FeatureContext {
@@ -19,14 +22,17 @@ export const SEARCH: Feature = {
     settings: /^search[-.]/,
   },
   aclCategories: ['search'],
-  commands: SEARCH_COMMANDS,
+  commands: [...SEARCH_COMMANDS, ...SUGGESTION_COMMANDS],
   missingCommands: [
     [/^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/, 'only the servers of Redis send this to each other'],
     [
-      /^ft\.(drop|add|m?get|del|hybrid|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump)|sug(add|get|del|len))$/,
+      /^ft\.(drop|add|m?get|del|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump))$/,
       'Skein does not have this part of search',
     ],
   ],
+  types: [SUGGESTIONS_TYPE],
+  settings: SEARCH_SETTINGS,
+  settingsTitle: 'Search',
   info: [
     {
       name: 'search',

@@ -51,14 +51,19 @@ export const CREATE_ARGUMENTS = [
   FIELDS,
 ];
 
-const QUERY_OPTIONS = [
-  optionalToken('VERBATIM'),
-  optionalToken('NOSTOPWORDS'),
-  LANGUAGE,
-  option('TIMEOUT', integer('milliseconds')),
-  optional(counted('PARAMS', block('parameter', text('name'), text('value')))),
-  option('DIALECT', integer('dialect')),
+const SCORER = option('SCORER', text('scorer'));
+const TIMEOUT = option('TIMEOUT', integer('milliseconds'));
+const PARAMS = optional(counted('PARAMS', block('parameter', text('name'), text('value'))));
+
+const QUERY_OPTIONS = [optionalToken('VERBATIM'), optionalToken('NOSTOPWORDS'), LANGUAGE, SCORER, TIMEOUT, PARAMS, option('DIALECT', integer('dialect'))];
+
+const MARKED_FIELDS = list('FIELDS', 'marked');
+const SUMMARY = [
+  option('FRAGS', integer('frags')),
+  option('LEN', integer('len')),
+  option('SEPARATOR', text('separator')),
 ];
+const TAGS = option('TAGS', block('tags', text('open'), text('close')));
 
 export const SEARCH_ARGUMENTS = [
   INDEX,
@@ -69,6 +74,8 @@ export const SEARCH_ARGUMENTS = [
   list('INKEYS', 'name'),
   list('INFIELDS', 'field'),
   list('RETURN', 'field'),
+  option('SUMMARIZE', block('summarize', MARKED_FIELDS, ...SUMMARY)),
+  option('HIGHLIGHT', block('highlight', MARKED_FIELDS, TAGS)),
   option('SORTBY', block('sortby', text('field'), ORDER)),
   optional(LIMIT),
   ...QUERY_OPTIONS,
@@ -93,4 +100,37 @@ export const AGGREGATE_ARGUMENTS = [
   optionalToken('WITHCOUNT'),
   optional(block('cursor', token('WITHCURSOR'), COUNT_OPTION, option('MAXIDLE', integer('milliseconds')))),
   ...QUERY_OPTIONS,
+];
+
+const yielding = (name: string): CommandDocArgument => option('YIELD_SCORE_AS', text(name));
+/** Its count is that of all words behind it. */
+const method = (word: string, ...parts: CommandDocArgument[]): CommandDocArgument =>
+  after(word, block(word.toLowerCase(), integer('words'), ...parts));
+const WINDOW = option('WINDOW', integer('window'));
+
+export const HYBRID_ARGUMENTS = [
+  INDEX,
+  after('SEARCH', block('search', text('query'), SCORER, yielding('text-score'))),
+  after('VSIM', block('vsim', text('vector-field'), text('vector'))),
+  optional(
+    oneOf(
+      'method',
+      method('KNN', after('K', integer('k')), option('EF_RUNTIME', integer('ef'))),
+      method('RANGE', after('RADIUS', double('distance')), option('EPSILON', double('epsilon'))),
+    ),
+  ),
+  option('FILTER', text('query')),
+  yielding('vector-score'),
+  option(
+    'COMBINE',
+    oneOf(
+      'combine',
+      method('RRF', option('CONSTANT', double('constant')), WINDOW, yielding('score')),
+      method('LINEAR', after('ALPHA', double('alpha')), after('BETA', double('beta')), WINDOW, yielding('score')),
+    ),
+  ),
+  optional(several(STEP)),
+  optionalToken('NOSORT'),
+  PARAMS,
+  TIMEOUT,
 ];

@@ -34,6 +34,7 @@ const MEASURES: Readonly<Record<string, readonly [command: string, unit: string]
   stream: ['XLEN', 'entries'],
   'ReJSON-RL': ['MEMORY USAGE', 'bytes'],
   'MBbloom--': ['BF.CARD', 'items'],
+  trietype0: ['FT.SUGLEN', 'suggestions'],
   vectorset: ['VCARD', 'elements'],
 };
 

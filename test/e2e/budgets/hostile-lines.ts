@@ -65,6 +65,12 @@ const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
 const ORDINARY: readonly (readonly [RegExp, Value])[] = [
   [/^ft\.create index$/, () => 'new'],
   [/^ft\.(alter|dropindex|alias\w+) index$/, () => 'old'],
+  // Scorers and summaries have work only with words, and all documents have these.
+  [/^ft\.(search|hybrid) query$/, () => 'w1 w2'],
+  [/^ft\.hybrid vector-field$/, () => '@v'],
+  [/^ft\.hybrid vector$/, () => 'abcd'],
+  [/^ft\.hybrid \S*score$/, () => 'score'],
+  [/^ft\.hybrid (k|window)$/, () => '100000'],
   [/^ft\.\S+ identifier$/, (n) => `$.x${n}`],
   [/^ft\.\S+ attribute$/, (n) => `x${n}`],
   [/^ft\.\S+ (field|property|arg)$/, () => '@a'],
@@ -153,6 +159,7 @@ function wordsOfList(parts: readonly CommandDocArgument[], choices: Choices): Wo
       const items = isRepeated(parts[i + 1], choices) ? choices.repeats : 1;
       groups[i].splice(-1, 1, String(parts[i].name === 'nargs' ? groups[i + 1].length : items));
     }
+    if (parts[0]?.name === 'words' && parts[0].type === 'integer') groups[0] = [String(groups.flat().length - 1)];
     return ([] as string[]).concat(...groups);
   };
 }
@@ -162,7 +169,7 @@ function wordsOf(argument: CommandDocArgument, choices: Choices): Words {
   if (argument.type === 'pure-token') return () => token;
   const parts = partsOf(argument, choices);
   const value = valueFor(argument, choices);
-  const one: Words = parts.length > 0 ? wordsOfList(parts, choices) : (n) => [value(n)];
+  const one: Words = argument.arguments !== undefined ? wordsOfList(parts, choices) : (n) => [value(n)];
   if (!isRepeated(argument, choices)) return (n) => [...token, ...one(n)];
   return () => {
     const words: string[] = [];

@@ -11,6 +11,7 @@ const words = (count: number): string =>
     .join(' ');
 export const nestedArrays = (depth: number): string => `${'['.repeat(depth)}1${']'.repeat(depth)}`;
 const DOCUMENT = `{"a":[${numbers(ELEMENTS / 3)}],"b":"${'x'.repeat(2 ** 17)}","c":true,"n":1,"d":${nestedArrays(60)}}`;
+const VECTOR = 'VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2';
 
 /** The commands that make each key, by its name, which is also the group of its commands. */
 const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
@@ -22,6 +23,10 @@ const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
   geo: (key) => [['GEOADD', key, 1, 1, 'a', ...numbers(ELEMENTS).flatMap((i) => [i / ELEMENTS, 0, i])]],
   hyperloglog: (key) => [['PFADD', key, ...numbers(ELEMENTS)]],
   bf: (key) => [['BF.INSERT', key, 'CAPACITY', 100, 'EXPANSION', 1, 'ITEMS', ...numbers(ELEMENTS / 2)]],
+  suggestion: (key) => [
+    ['FT.SUGADD', key, 'a', 1, 'PAYLOAD', 'a'.repeat(2 ** 20)],
+    ...numbers(ELEMENTS / 4).map((i) => ['FT.SUGADD', key, `a${i}`, i]),
+  ],
   json: (key) => [['JSON.SET', key, '$', DOCUMENT]],
   stream: (key) => [
     ['XADD', key, '1-1', 'a', 'a'.repeat(2 ** 20)],
@@ -45,8 +50,13 @@ export function restoring(types: readonly string[]): Command[] {
 /** Returns the commands that make all keys, and the indexes `hashes` and `documents`, whose keys begin with `doc:`. */
 export function filling(): Command[] {
   const shortKeys = numbers(200).flatMap((i) => [
-    ['HSET', `doc:hash:${i}`, 'a', words(20), 'n', i],
-    ['JSON.SET', `doc:json:${i}`, '$', `{"a":"${words(20)}","n":${i},"d":${nestedArrays(i % 50 === 0 ? 60 : 1)}}`],
+    ['HSET', `doc:hash:${i}`, 'a', words(20), 'n', i, 'v', 'abcd'],
+    [
+      'JSON.SET',
+      `doc:json:${i}`,
+      '$',
+      `{"a":"${words(20)}","n":${i},"v":[${i}],"d":${nestedArrays(i % 50 === 0 ? 60 : 1)}}`,
+    ],
   ]);
   return [
     ['SELECT', 1],
@@ -55,8 +65,8 @@ export function filling(): Command[] {
     ...shortKeys,
     ['HSET', 'doc:hash', 'a', `${words(ELEMENTS)} `.repeat(2), 'n', 1],
     ['JSON.SET', 'doc:json', '$', `{"a":"${`${words(ELEMENTS)} `.repeat(2)}","n":[${numbers(ELEMENTS)}]}`],
-    'FT.CREATE hashes PREFIX 1 doc: SCHEMA a TEXT n NUMERIC'.split(' '),
-    'FT.CREATE documents ON JSON PREFIX 1 doc: SCHEMA $.a AS a TEXT $.n AS n NUMERIC'.split(' '),
+    `FT.CREATE hashes PREFIX 1 doc: SCHEMA a TEXT n NUMERIC v ${VECTOR}`.split(' '),
+    `FT.CREATE documents ON JSON PREFIX 1 doc: SCHEMA $.a AS a TEXT $.n AS n NUMERIC $.v AS v ${VECTOR}`.split(' '),
     ['FT.INFO', 'hashes'],
     ['FT.INFO', 'documents'],
   ];

@@ -38,6 +38,10 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
     add: (key, n) => ['BF.INSERT', key, 'CAPACITY', 300, 'EXPANSION', 100, 'ITEMS', `item ${n}`],
     show: (key) => ['BF.MEXISTS', key, ...range(1100).map((n) => `item ${n}`)],
   },
+  trietype0: {
+    add: (key, n) => ['FT.SUGADD', key, `Text ${n}`, n % 7, ...(n % 2 ? ['PAYLOAD', `payload ${n}`] : [])],
+    show: (key) => ['FT.SUGGET', key, 'text', 'MAX', 2000, 'WITHSCORES', 'WITHPAYLOADS'],
+  },
   vectorset: {
     add: (key, n) => [
       'VADD',

@@ -12,10 +12,10 @@ import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import {
+  anyQuery,
   createIndex,
   MAX_EXPIRY_MS,
   randomChange,
-  randomQuery,
   readDocuments,
 } from '../../unit/features/search/search-model.ts';
 import { blobOf } from '../../unit/features/search/search-server.ts';
@@ -47,7 +47,7 @@ async function change(client: RespClient, isJson: boolean): Promise<void> {
 }
 
 async function expectScan(client: RespClient, isJson: boolean): Promise<void> {
-  const queries = Array.from({ length: 25 }, () => randomQuery(random));
+  const queries = Array.from({ length: 25 }, () => anyQuery(random));
   // The scan comes last, because it removes what has expired.
   const replies = await client.pipeline(queries.map(({ words }) => words));
   const documents = await readDocuments((...words) => client.call(...words), isJson);

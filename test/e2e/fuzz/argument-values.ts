@@ -78,6 +78,7 @@ const JSON_VALUES: ValuePool = {
 const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/^bf\.\S+ error-rate$/, { ordinary: words('0.01 0.5 0.001'), extreme: words('0 1 1e-19 5e-324 nan inf -1') }],
   [/^ft\.\S+ index$/, { ...TEXTS, ordinary: words('i i j alias') }],
+  [/^ft\.\S+ scorer$/, only('TFIDF', 'BM25STD.NORM', 'DISMAX')],
   [/^ft\.\S+ alias$/, { ...TEXTS, ordinary: words('alias alias other') }],
   [/^ft\.\S+ (identifier|field)$/, { ...TEXTS, ordinary: words('a a b c $.a $.b $..*') }],
   [/^ft\.(create|alter) option$/, only('SORTABLE', 'INDEXMISSING', 'NOINDEX')],

@@ -41,6 +41,10 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ['VADD REDUCE 1 VALUES 2 1 2 a NOQUANT', 'VADD REDUCE 1 VALUES 2 1 -3 b NOQUANT'],
     ['VADD VALUES 2 1 -2 a BIN'],
   ],
+  suggestion: [
+    ['FT.SUGADD a 1', 'FT.SUGADD B 2.5 PAYLOAD x', 'FT.SUGADD b inf'],
+    MANY.map((n) => `FT.SUGADD ${n} ${n}`),
+  ],
   geo: [['GEOADD 1 1 a 1.5 2 b 13.4 50 c']],
   hyperloglog: [['PFADD a b c'], [`PFADD ${MANY.join(' ')}`]],
 };

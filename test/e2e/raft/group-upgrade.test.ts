@@ -3,6 +3,7 @@
  * names.
  */
 import { afterEach, expect, test } from 'vitest';
+import { moduleId } from '../../../src/storage/keyspace/rdb/rdb-unknown.ts';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -17,11 +18,15 @@ const PRESENT = planted([]);
 const earlierMain = process.env['EARLIER_SKEIN'];
 const EARLIER = earlierMain
   ? { ...PRESENT, command: { ...SKEIN, args: [earlierMain] } }
-  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 3', replacement: 'OWN_VERSION = 1' }]);
+  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 4', replacement: 'OWN_VERSION = 1' }]);
 const OPTIONS = { ...PATIENT, 'raft-election-timeout': 1500 };
 
 /** It begins like the value of a module, and has no checksum. */
-const MODULE_PAYLOAD = '\x07x\x0b\0\0\0\0\0\0\0\0\x01';
+function payloadOf(id: bigint): string {
+  return `\x07\x81${Buffer.from(id.toString(16).padStart(16, '0'), 'hex').toString('latin1')}\x0b\0\0\0\0\0\0\0\0\x01`;
+}
+
+const MODULE_PAYLOAD = payloadOf(moduleId('ReJSON-RL', 3));
 const NEWER_WRITES = [
   ['JSON.SET', 'doc', '$', '1'],
   ['BF.ADD', 'filter', 'a'],
@@ -54,15 +59,15 @@ test('the version rises when the last member is upgraded, and then keeps the ear
   const firstId = (await raftInfo(first))['raft_node_id'];
   await group.until('the older member', async () => (await raftInfo(second))['raft_older_members'] === firstId);
   expect(await ask(first, 'SET', 'a', 1)).toBe('OK');
-  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '3' });
+  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '4' });
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toEqual(errorLike(/^TRYAGAIN .*until the group has version 2/));
   expect(await raftInfo(second)).toMatchObject({ raft_election_timeout_ms: '1500' });
   await expectOnlyOlderWrites(second);
 
   await first.kill();
   const upgraded = await group.restart(first, PRESENT);
-  await group.until('version 3', async () =>
-    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '3'),
+  await group.until('version 4', async () =>
+    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '4'),
   );
   expect(await ask(upgraded, 'GET', 'a')).toBe('1');
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toBe('OK');
@@ -73,11 +78,28 @@ test('the version rises when the last member is upgraded, and then keeps the ear
   const skeinOptions = { ...CALM, 'raft-join': `127.0.0.1:${second.port}`, 'raft-port': await freePort() };
   const joiner = await ServerProcess.spawn({ ...EARLIER, skeinOptions });
   try {
-    await group.until('the refusal', () => /the group has version 3, but node \d+ knows only/.test(joiner.log()));
+    await group.until('the refusal', () => /the group has version 4, but node \d+ knows only/.test(joiner.log()));
   } finally {
     await joiner.remove();
   }
   expect(await raftInfo(second)).toMatchObject({ raft_voters: '2', raft_learners: '0' });
   await upgraded.kill();
-  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 3');
+  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 4');
+});
+
+test('with a member of version 3 only what came later must wait', async () => {
+  const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 4', replacement: 'OWN_VERSION = 3' };
+  const first = await group.add(OPTIONS, planted([plant]));
+  const second = await group.add(OPTIONS);
+  await group.untilVoters(2);
+  await group.takeOver(second);
+  const notYet = errorLike(/^TRYAGAIN .*until the group has version 4/);
+  expect(await ask(second, 'JSON.SET', 'doc', '$', '1')).toBe('OK');
+  expect(await ask(second, 'RESTORE', 'copy', 0, MODULE_PAYLOAD)).toEqual(errorLike(/^ERR DUMP payload/));
+  expect(await ask(second, 'RESTORE', 'copy', 0, payloadOf(moduleId('trietype0', 1)))).toEqual(notYet);
+  expect(await ask(second, 'FT.SUGADD', 'words', 'a', 1)).toEqual(notYet);
+  await first.kill();
+  await group.restart(first, PRESENT);
+  await group.until('version 4', async () => (await raftInfo(second))['raft_group_version'] === '4');
+  expect(await ask(second, 'FT.SUGADD', 'words', 'a', 1)).toBe(1);
 });

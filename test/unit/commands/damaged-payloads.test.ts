@@ -34,6 +34,10 @@ const VALUES: Record<string, (string | number)[][]> = {
   ],
   exactVectors: [['VADD', 'k', 'REDUCE', 2, 'VALUES', 3, 1, -2, 4, 'a', 'NOQUANT']],
   binaryVectors: [['VADD', 'k', 'VALUES', 3, 1, -2, 4, 'a', 'BIN']],
+  suggestions: [
+    ['FT.SUGADD', 'k', 'a', 1],
+    ['FT.SUGADD', 'k', 'Ab', 2.5, 'PAYLOAD', 'x'],
+  ],
   stream: [
     ['XADD', 'k', '1-1', 'a', 1],
     ['XADD', 'k', '1-2', 'a', 2],

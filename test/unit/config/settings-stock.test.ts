@@ -17,6 +17,7 @@ import { CLUSTER_PORTS_SETTINGS } from '../../../src/features/cluster/cluster-se
 import { HTTP_SETTINGS } from '../../../src/features/http/http-settings.ts';
 import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
+import { SEARCH_SETTINGS } from '../../../src/features/search/search-settings.ts';
 import { globMatch } from '../../../src/storage/keyspace/patterns/glob.ts';
 import { describeWith } from '../../support/describe-with.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -51,6 +52,7 @@ const OWN: string[] = [
   ...OWN_REPLICATION_SETTINGS,
   ...CLUSTER_PORTS_SETTINGS,
   ...HTTP_SETTINGS,
+  ...SEARCH_SETTINGS,
   ...RAFT_SETTINGS,
 ].map((row) => row.name);
 /** Skein defragments by default, and earlier than Redis would. */

@@ -7,7 +7,7 @@ export interface MethodArgument extends CommandDocArgument {
   arguments?: MethodArgument[];
   /** It is a value that is sent as JSON. Attributes are no string, and null stands for none. */
   encoding?: 'json' | 'attributes';
-  /** Its name in an object that stands for its block, if that is not `name`. */
+  /** Its name in an object that stands for its block, or as an option, if that is not the usual one. */
   property?: string;
   /** Its token stands between the token and the value of one of these options, which it follows in the list. */
   qualifies?: string[];
@@ -33,6 +33,9 @@ const CHANGES: [RegExp, MethodArgument[] | Partial<MethodArgument>][] = [
   [/^json\.\S+ value$/, { encoding: 'json' }],
   // A value has no layout.
   [/^json\.get (indent|newline|space)$/, []],
+  // All scores are named by the same word.
+  [/^ft\.hybrid text-score$/, { property: 'textScoreAs' }],
+  [/^ft\.hybrid vector-score$/, { property: 'vectorScoreAs' }],
   [/^v(add|setattr) attributes$/, { encoding: 'attributes' }],
 ];
 

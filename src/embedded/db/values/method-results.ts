@@ -11,6 +11,7 @@ import {
   each,
   exact,
   hits,
+  mergedRows,
   named,
   orNull,
   pairs,
@@ -26,6 +27,7 @@ import {
   streamEntries,
   streamInfo,
   streams,
+  suggestions,
   unchanged,
 } from './shapes.ts';
 
@@ -213,6 +215,16 @@ const SEARCH_RESULTS: [Entry, string][] = [
   [CURSOR, 'ft.cursor|read'],
   [`{ ${INDEX_FACTS.join('; ')} }`, 'ft.info'],
   ['S[]', 'ft.tagvals'],
+  [['AggregateResult<S>', mergedRows], 'ft.hybrid'],
+  ['number', 'ft.sugadd ft.sugdel ft.suglen'],
+  [
+    {
+      withpayloads: ['{ suggestion: S; payload: S | null; score?: number }[]', suggestions(true)],
+      withscores: ['{ suggestion: S; score: number }[]', suggestions(false)],
+      otherwise: 'S[]',
+    },
+    'ft.sugget',
+  ],
 ];
 
 const BLOOM_RESULTS: [Entry, string][] = [

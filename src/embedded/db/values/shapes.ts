@@ -151,3 +151,21 @@ export function rows({ total_results, results }: Rows): object {
 }
 
 export const rowsWithCursor = ([page, cursor]: [Rows, number]): unknown => ({ ...rows(page), cursor });
+
+/** The result of FT.HYBRID. */
+export function mergedRows(reply: { total_results: number; results: Fields[] }): unknown {
+  return { total: reply.total_results, results: reply.results };
+}
+
+/** Makes objects of the reply of FT.SUGGET, in which a score, which is a number, may follow each text. */
+export function suggestions(withPayloads: boolean): Shape {
+  return (reply: unknown[]) => {
+    const names = [
+      'suggestion',
+      ...(typeof reply[1] === 'number' ? ['score'] : []),
+      ...(withPayloads ? ['payload'] : []),
+    ];
+    const one = (at: number): Fields => Object.fromEntries(names.map((name, i) => [name, reply[at + i]]));
+    return Array.from({ length: reply.length / names.length }, (_, i) => one(i * names.length));
+  };
+}

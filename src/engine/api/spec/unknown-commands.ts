@@ -13,7 +13,13 @@ function quotable(args: Args, index: number, maxBytes: number): string {
 
 /** A pattern for names of commands in lower case, and what to tell a client that sends one. */
 export type MissingCommands = readonly [names: RegExp, reason: string];
-const missingCommands: MissingCommands[] = [];
+const missingCommands: MissingCommands[] = [
+  [/^ts\./, 'Skein has no time series. A sorted set or a stream can keep values by their time'],
+  [
+    /^ar(count|del|delrange|m?[gs]et|getrange|grep|info|insert|lastitems|len|next|op|ring|scan|seek)$/,
+    'Skein has no arrays',
+  ],
+];
 
 /**
  * Registers, for this thread, reasons that the error for an unknown command gives if its name matches. ACL rules may

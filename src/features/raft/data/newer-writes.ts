@@ -7,17 +7,21 @@ import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { Args } from '../../../resp/args.ts';
 import { hasPayloadForm, payloadType } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import { RDB_TYPE } from '../../../storage/keyspace/rdb/rdb-types.ts';
+import { moduleId } from '../../../storage/keyspace/rdb/rdb-unknown.ts';
 import { groupVersion } from '../group-view.ts';
 import type { RaftWords } from '../raft-memory.ts';
 
-/**
- * This version adds JSON, Bloom filters, vector sets and search indexes. The commands of a further module need a
- * further version.
- */
-const VERSION_WITH_MODULES = 3;
-const NOT_YET =
-  `TRYAGAIN JSON, Bloom filters, vector sets and search indexes cannot be written until the group has version ${VERSION_WITH_MODULES}. ` +
-  'All members must be upgraded and running';
+/** What each version adds. The commands or values of a further type need a further version. */
+const ADDED = {
+  3: 'JSON, Bloom filters, vector sets and search indexes',
+  4: 'Suggestions and further values of modules',
+};
+type Version = keyof typeof ADDED;
+const NEWEST: Version = 4;
+/** The forms of values of modules that a program of version 3 reads. */
+const FORMS_OF_VERSION_3 = [moduleId('ReJSON-RL', 3), moduleId('SkeinBlom', 1), moduleId('SkeinVect', 1)];
+/** A payload with the value of a module has its type and the mark of a long number before the id. */
+const MODULE_ID_AT = 2;
 
 const queued = new Args();
 
@@ -26,29 +30,33 @@ export function mayBeNewer({ isWrite, parent, spec, payloadArg }: CommandInfo): 
   return isWrite && (payloadArg !== 0 || (parent?.spec ?? spec).module !== undefined);
 }
 
-/** Returns true once the group has the version in which the values of modules may be written. */
+/** Returns true once the group has a version in which everything may be written. */
 export function takesNewerWrites(raft: RaftWords): boolean {
-  return groupVersion(raft) >= VERSION_WITH_MODULES;
+  return groupVersion(raft) >= NEWEST;
 }
 
-/** Returns the error for a command that must wait until the group takes newer writes, or null. Its arity must fit. */
-export function refuseNewerWrite(command: CommandInfo, args: Args): string | null {
-  return mayBeNewer(command) && isNewer(command, args) ? NOT_YET : null;
+/** Returns the error for a command that must wait until the group has a later version, or null. Its arity must fit. */
+export function refuseNewerWrite(raft: RaftWords, command: CommandInfo, args: Args): string | null {
+  const version = mayBeNewer(command) ? versionFor(command, args) : null;
+  if (version === null || groupVersion(raft) >= version) return null;
+  return `TRYAGAIN ${ADDED[version]} cannot be written until the group has version ${version}. All members must be upgraded and running`;
 }
 
 /** Works like refuseNewerWrite for all queued commands. */
-export function refuseNewerTransaction(multi: Transaction): string | null {
+export function refuseNewerTransaction(raft: RaftWords, multi: Transaction): string | null {
   let at = 0;
   for (const command of multi.commands) {
     at = multi.load(at, queued);
-    if (refuseNewerWrite(command, queued) !== null) return NOT_YET;
+    const refusal = refuseNewerWrite(raft, command, queued);
+    if (refusal !== null) return refusal;
   }
   return null;
 }
 
 /** RESTORE is newer only with the value of a module. */
-function isNewer({ parent, spec, payloadArg }: CommandInfo, args: Args): boolean {
-  if ((parent?.spec ?? spec).module !== undefined) return true;
-  const [start, end] = [args.starts[payloadArg], args.ends[payloadArg]];
-  return hasPayloadForm(args.buf, start, end) && payloadType(args.buf, start, end) === RDB_TYPE.moduleValue;
+function versionFor({ parent, spec, payloadArg }: CommandInfo, { buf, starts, ends }: Args): Version | null {
+  if ((parent?.spec ?? spec).module !== undefined) return (spec.group as string) === 'suggestion' ? 4 : 3;
+  const [start, end] = [starts[payloadArg], ends[payloadArg]];
+  if (!hasPayloadForm(buf, start, end) || payloadType(buf, start, end) !== RDB_TYPE.moduleValue) return null;
+  return FORMS_OF_VERSION_3.includes(buf.readBigUInt64BE(start + MODULE_ID_AT)) ? 3 : 4;
 }

@@ -66,7 +66,9 @@ export class RaftPlacement extends Placement {
 
   private admitByVersion(session: Session, command: CommandInfo, args: Args): Verdict {
     if (takesNewerWrites(this.raft) || !isWellFormed(session, command, args)) return RUN;
-    const refusal = command.runsTransaction ? refuseNewerTransaction(session.multi!) : refuseNewerWrite(command, args);
+    const refusal = command.runsTransaction
+      ? refuseNewerTransaction(this.raft, session.multi!)
+      : refuseNewerWrite(this.raft, command, args);
     return refusal === null ? RUN : this.engine.dispatcher.refuse(session, command, refusal);
   }
 
@@ -83,7 +85,7 @@ export class RaftPlacement extends Placement {
   }
 
   override checkScriptCall(_session: Session, command: CommandInfo, args: Args): string | null {
-    return takesNewerWrites(this.raft) ? null : refuseNewerWrite(command, args);
+    return takesNewerWrites(this.raft) ? null : refuseNewerWrite(this.raft, command, args);
   }
 
   override refuseGrowth(): string | null {

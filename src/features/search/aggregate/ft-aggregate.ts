@@ -19,7 +19,7 @@ import { Pipeline } from './stages.ts';
 export function* ftAggregate(call: SearchCall): Steps {
   const { index, words, reply, budget } = call;
   const text = words.next('the query');
-  const options = new QueryOptions();
+  const options = new QueryOptions(call.settings);
   const request = new AggregateRequest(words, options);
   const query = parseQuery(text, index, options);
   const parameter = (name: string): string => {
@@ -38,12 +38,12 @@ export function* ftAggregate(call: SearchCall): Steps {
   const search = eachHit(call, query, wanted, (hit) => found.add(hit));
   // Between the steps of the search, the rows that it has found pass the pipeline without a latch.
   for (const shard of search) {
-    if (found.hits.length > 0) yield* timed(call, query.timeoutMs, pipeline.feed(found.take()));
+    if (found.hits.length > 0) yield* call.timedSteps(query.timeoutMs, pipeline.feed(found.take()));
     if (pipeline.isSatisfied && !request.countsAll) break;
     yield shard;
   }
-  yield* timed(call, query.timeoutMs, pipeline.feed(found.take()));
-  yield* timed(call, query.timeoutMs, pipeline.finish());
+  yield* call.timedSteps(query.timeoutMs, pipeline.feed(found.take()));
+  yield* call.timedSteps(query.timeoutMs, pipeline.finish());
   yield* replyRows(call, encoder, pipeline.total, request.cursor);
 }
 
@@ -73,16 +73,12 @@ class FoundRows {
   }
 }
 
-/** Releases the latch, and runs steps that need none. Their time counts for the timeout of the call. */
-function* timed(call: SearchCall, timeoutMs: number, steps: Steps): Steps {
-  for (let isDone = false; !isDone; ) {
-    yield NO_LATCH;
-    isDone = call.timed(timeoutMs, () => steps.next()).done === true;
-  }
-}
-
 /** Returns the function that makes the row of a hit. Distances and NUMERIC fields become numbers. */
-function rowMaker({ index }: SearchCall, request: AggregateRequest, distances: readonly string[]): (hit: Hit) => Row {
+export function rowMaker(
+  { index }: SearchCall,
+  request: AggregateRequest,
+  distances: readonly string[],
+): (hit: Hit) => Row {
   const types = new Map(index.fields.flatMap(({ name, path, type }) => [[path, type] as const, [name, type] as const]));
   const typed = (source: string, text: string): Value => {
     const type = distances.includes(source) ? 'NUMERIC' : types.get(source);

@@ -21,7 +21,6 @@ const MAX_PROPERTIES = 1024;
 /** SORTBY without MAX and LIMIT keeps this many rows, as in Redis. */
 const DEFAULT_SORTED_ROWS = 10;
 const DEFAULT_CURSOR_ROWS = 1000;
-const MAX_IDLE_MS = 300_000;
 
 interface Reduction {
   readonly name: string;
@@ -63,7 +62,7 @@ export class AggregateRequest {
       else if (words.takes('ADDSCORES')) this.addsScores = true;
       else if (words.takes('WITHCOUNT')) this.countsAll = true;
       else if (words.takes('WITHOUTCOUNT')) this.countsAll = false;
-      else if (words.takes('WITHCURSOR')) this.cursor = readCursor(words);
+      else if (words.takes('WITHCURSOR')) this.cursor = readCursor(words, options.maxIdleMs);
       else if (!options.take(words)) this.addStep(readStep(words));
     }
   }
@@ -96,12 +95,12 @@ function checkCount(count: number, what: string): void {
     throw new SearchError(`Bad arguments for ${what}: more than ${MAX_PROPERTIES} properties`);
 }
 
-function readCursor(words: Words): CursorOptions {
+function readCursor(words: Words, maxIdleMs: number): CursorOptions {
   let [count, idleMs] = [0, 0];
   for (;;) {
     if (words.takes('COUNT')) count = words.count('COUNT');
     else if (words.takes('MAXIDLE')) idleMs = words.count('MAXIDLE');
-    else return { count: count || DEFAULT_CURSOR_ROWS, idleMs: Math.min(idleMs || MAX_IDLE_MS, MAX_IDLE_MS) };
+    else return { count: count || DEFAULT_CURSOR_ROWS, idleMs: Math.min(idleMs || maxIdleMs, maxIdleMs) };
   }
 }
 

@@ -16,8 +16,11 @@ export class RowEncoder {
   private readonly pages: Buffer[] = [];
   private readonly out = new ReplyWriter(1024);
   private readonly budget: Budget;
+  private readonly isWrapped: boolean;
 
-  constructor(resp: 2 | 3, budget: Budget) {
+  /** In RESP3 a row of FT.AGGREGATE is wrapped in another map. A `plain` one is not. */
+  constructor(resp: 2 | 3, budget: Budget, form: 'wrapped' | 'plain' = 'wrapped') {
+    this.isWrapped = resp === 3 && form === 'wrapped';
     this.out.resp = resp;
     this.budget = budget;
   }
@@ -29,7 +32,7 @@ export class RowEncoder {
     for (const name of row.values.keys()) maxBytes += name.length;
     budget.hold(maxBytes);
     out.raw(NO_LENGTH, 0, LENGTH_BYTES);
-    if (out.resp === 3) {
+    if (this.isWrapped) {
       out.map(2);
       out.simple('values');
       out.emptyArray();

@@ -6,13 +6,13 @@ import { fieldToLoad, type LoadedField, numberText } from '../query/load-fields.
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
 import type { Query } from '../query/syntax.ts';
-import { MAX_RESULTS, NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
+import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { Words } from '../words.ts';
+import { TextMarks } from './marked-texts.ts';
 
 const MISSING_OPTIONS = [
-  ...['SLOP', 'INORDER', 'HIGHLIGHT', 'SUMMARIZE', 'EXPANDER', 'EXPLAINSCORE'],
-  ...['PAYLOAD', 'WITHPAYLOADS'],
+  'SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD', 'WITHPAYLOADS',
 ];
 const WORK_PER_HIT = 512;
 const WORK_PER_FIELD = 64;
@@ -27,13 +27,17 @@ class SearchRequest extends QueryOptions {
   isDescending = false;
   offset = 0;
   limit = 10;
+  readonly marks: TextMarks;
 
   constructor(call: SearchCall) {
-    super();
+    super(call.settings);
+    this.marks = new TextMarks(call);
+    const maxResults = call.settings.number('search-max-search-results');
+    this.limit = Math.min(this.limit, maxResults);
     const { words } = call;
-    while (!words.isDone) if (!this.take(words)) this.takeOwn(words, call);
+    while (!words.isDone) if (!this.take(words) && !this.marks.take(words)) this.takeOwn(words, call);
     if (this.returned?.length === 0) this.hasContent = false;
-    if (this.offset + this.limit > MAX_RESULTS) throw new SearchError(`LIMIT exceeds maximum of ${MAX_RESULTS}`);
+    if (this.offset + this.limit > maxResults) throw new SearchError(`LIMIT exceeds maximum of ${maxResults}`);
   }
 
   private takeOwn(words: Words, call: SearchCall): void {
@@ -92,6 +96,8 @@ export function* ftSearch(call: SearchCall): Steps {
   const count = request.limit === 0 ? 0 : request.offset + request.limit;
   const best = yield* bestHits(call, query, request.contents(call), request.order(index, query), count);
   const hits = best.hits.slice(request.offset);
+  if (request.marks.isUsed && request.hasContent)
+    yield* call.timedSteps(query.timeoutMs, request.marks.apply(hits, query, request.returned));
   if (reply.resp === 3) {
     reply.map(5);
     reply.simple('attributes');

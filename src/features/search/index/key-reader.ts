@@ -16,7 +16,7 @@ import { SearchError } from '../search-error.ts';
 /** The values that are indexed become strings, and are worked on under the latch. */
 const MAX_INDEXED_BYTES = 4 * 2 ** 20;
 /** A longer value cannot be part of a reply. */
-const MAX_LOADED_BYTES = 256 * 2 ** 20;
+export const MAX_LOADED_BYTES = 256 * 2 ** 20;
 /** Each value of an array counts as this many bytes more. */
 const VALUE_BYTES = 16;
 const LONG_VALUE_BYTES = 16 * 1024;

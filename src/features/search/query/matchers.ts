@@ -167,6 +167,37 @@ export class Binder {
     }
   }
 
+  /** Returns how often a document has its most frequent word, and all its words, each with the weight of its field. */
+  frequencies(doc: number): { highest: number; sum: number } {
+    const { docs, dictionary } = this.part.tools;
+    const isWord: Counts = (term) => dictionary.spaceOf(term) === TEXT_SPACE;
+    let [highest, sum, ofTerm] = [0, 0, 0];
+    this.spendOn(doc, docs.termCount(doc), 2 * WORK.term);
+    for (let at = docs.termsAt(doc), end = docs.termsEnd(doc), last = 0; at < end; at++) {
+      const term = docs.word(doc, at);
+      const weighed = this.weighed(doc, at, isWord);
+      ofTerm = term === last ? ofTerm + weighed : weighed;
+      last = term;
+      highest = Math.max(highest, ofTerm);
+      sum += weighed;
+    }
+    return { highest, sum };
+  }
+
+  /** Reads a document's key again, and visits its words in the order of the schema, without the stop words. */
+  eachWordOf(doc: number, visit: (word: string, field: Field) => void): void {
+    const { fields, stopWords } = this.part.index;
+    this.budget.spend(fields.length * WORK.term);
+    this.reading(doc, (reader) => {
+      for (const field of fields.filter(({ type, flags }) => type === 'TEXT' && !flags.has('NOINDEX')))
+        for (const text of reader.values(field) ?? []) {
+          this.budget.spend(text.length * WORK.phraseByte);
+          eachWord(text, (word) => stopWords.has(word) || visit(word, field));
+        }
+      return true;
+    });
+  }
+
   private hasPhrase(doc: number, { words, scope }: Extract<Node, { kind: 'phrase' }>): boolean {
     const wanted = GAP + words.map(({ text }) => text + GAP).join('');
     const isInText = (text: string): boolean => {

@@ -10,8 +10,8 @@ import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import { type Field, type FieldType, type IndexDefinition, lowerCase } from '../definitions/schema.ts';
 import { MISSING_SPACE, TEXT_SPACE, tagSpace } from '../index/contents.ts';
 import { eachWord, normalTag, unescaped } from '../index/tokens.ts';
-import { MAX_RESULTS } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
+import { MAX_RESULTS } from '../search-settings.ts';
 import type { QueryOptions } from './query-options.ts';
 import { QueryText } from './query-text.ts';
 import type { Node, Query, Scope, VectorQuery, WordNode } from './syntax.ts';
@@ -24,7 +24,6 @@ const MAX_TAGS = 32_768;
 const MAX_PATTERNS = 128;
 const MAX_DEPTH = 128;
 const MAX_VECTORS = 16;
-const MIN_AFFIX_BYTES = 2;
 const MAX_WILDCARD_BYTES = 1024;
 const METERS: Readonly<Record<string, number | undefined>> = { m: 1, km: 1000, mi: 1609.34, ft: 0.3048 };
 /** These attributes tune an approximate search. An exact one has nothing to tune. */
@@ -67,7 +66,7 @@ class QueryParser {
   }
 
   whole(): Query {
-    const { inKeys, inFields, timeoutMs, otherScorer } = this.options;
+    const { inKeys, inFields, timeoutMs, scoring } = this.options;
     const scope = inFields?.length ? new Set(inFields.map((name) => this.index.field(name)?.number ?? -1)) : null;
     let filter = (this.peek() === '' ? null : this.expression(scope)) ?? NONE;
     const nearest = this.in.takes('=>') ? this.nearest() : null;
@@ -83,7 +82,7 @@ class QueryParser {
       (name, i) => this.index.field(name) !== undefined || distanceNames.indexOf(name) < i,
     );
     if (taken !== undefined) throw new SearchError(`Property \`${shown(taken)}\` already exists in schema`);
-    return { filter, nearest, distances, distanceNames, timeoutMs, otherScorer };
+    return { filter, nearest, distances, distanceNames, timeoutMs, scoring };
   }
 
   private filter(name: string, items: readonly string[]): Node {
@@ -209,7 +208,7 @@ class QueryParser {
   }
 
   private affix(space: number, scope: Scope, part: string, isOpenBefore: boolean, isOpenBehind: boolean): Node {
-    return part.length < MIN_AFFIX_BYTES
+    return part.length < this.options.minAffixBytes
       ? NONE
       : this.pattern(space, scope, affixPattern(part, isOpenBefore, isOpenBehind));
   }

@@ -1,25 +1,40 @@
-/** The options that decide how a query is read and run. FT.SEARCH and FT.AGGREGATE share them. */
+/** The options that decide how a query is read and run. All commands with a query share them. */
+import type { SettingsStore } from '../../../config/settings-store.ts';
 import { type Language, takeLanguage } from '../languages/languages.ts';
-import { DEFAULT_TIMEOUT_MS } from '../search-call.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
+import { SCORERS } from '../search-settings.ts';
 import type { Words } from '../words.ts';
+import type { Scoring } from './syntax.ts';
 
-/** Begins with the defaults, and `take` reads one option at a time. It throws SearchError for an invalid one. */
+const DEFAULT_TANH_FACTOR = 4;
+const MAX_TANH_FACTOR = 10_000;
+
+/** Begins with the settings, and `take` reads one option at a time. It throws SearchError for an invalid one. */
 export class QueryOptions {
-  dialect = 1;
+  dialect: number;
   isVerbatim = false;
   keepsStopWords = false;
   /** It is null for that of the index. */
   language: Language | null = null;
   /** It is 0 for none. */
-  timeoutMs = DEFAULT_TIMEOUT_MS;
-  /** See Query. */
-  otherScorer: string | null = null;
+  timeoutMs: number;
+  scoring: Scoring;
+  /** A prefix, suffix or infix with fewer bytes finds nothing. */
+  readonly minAffixBytes: number;
+  readonly maxIdleMs: number;
   readonly params = new Map<string, string>();
   inKeys: readonly string[] | null = null;
   inFields: readonly string[] | null = null;
   /** FILTER and GEOFILTER of FT.SEARCH: a field, and what a query has in the brackets behind it. */
   readonly filters: (readonly [name: string, items: readonly string[]])[] = [];
+
+  constructor(settings: SettingsStore) {
+    this.dialect = settings.number('search-default-dialect');
+    this.timeoutMs = settings.number('search-timeout');
+    this.scoring = { name: SCORERS[settings.number('search-default-scorer')], tanhFactor: DEFAULT_TANH_FACTOR };
+    this.minAffixBytes = settings.number('search-min-prefix');
+    this.maxIdleMs = settings.number('search-cursor-max-idle');
+  }
 
   /** Returns true if it has taken an option from `words`. */
   take(words: Words): boolean {
@@ -28,10 +43,20 @@ export class QueryOptions {
     else if (words.takes('TIMEOUT')) this.timeoutMs = words.count('TIMEOUT');
     else if (words.takes('PARAMS')) this.addParams(words.list('PARAMS'));
     else if (words.takes('LANGUAGE')) this.language = takeLanguage(words);
-    else if (words.takes('SCORER')) this.otherScorer = words.takes('BM25STD') ? null : words.next('SCORER');
     else if (words.takes('DIALECT')) {
       this.dialect = words.count('DIALECT');
       if (this.dialect !== 1 && this.dialect !== 2) throw notSupported(`DIALECT ${this.dialect}`);
+    } else return this.takeScoring(words);
+    return true;
+  }
+
+  /** Works like `take` for the options that choose the scores. */
+  takeScoring(words: Words): boolean {
+    if (words.takes('SCORER')) this.scoring = { ...this.scoring, name: words.choice('SCORER', SCORERS) };
+    else if (words.takes('BM25STD_TANH_FACTOR')) {
+      this.scoring = { ...this.scoring, tanhFactor: words.count('BM25STD_TANH_FACTOR') };
+      if (this.scoring.tanhFactor < 1 || this.scoring.tanhFactor > MAX_TANH_FACTOR)
+        throw new SearchError(`BM25STD_TANH_FACTOR must be from 1 to ${MAX_TANH_FACTOR}`);
     } else return false;
     return true;
   }

@@ -1,43 +1,63 @@
-/** BM25. Its counts are summed over all shards, so a score does not depend on their number. */
+/**
+ * The scorers. Their counts are summed over all shards, so a score does not depend on their number. The formulas are
+ * those of Redis's documentation, and its replies where that leaves something open, such as the rounding.
+ */
 
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { IndexPart } from '../index/index-part.ts';
 import { PART, PART_F64 } from '../index/part-layout.ts';
-import { Binder } from './matchers.ts';
-import type { Node } from './syntax.ts';
+import type { Language } from '../languages/languages.ts';
+import { Binder, type TermMatcher } from './matchers.ts';
+import { type QueryWord, queryWords, WordFinder } from './query-words.ts';
+import type { Node, Scoring } from './syntax.ts';
 
 const K1 = 1.2;
 const B = 0.75;
+/** The older BM25 has these constants, with 32 bits. */
+const OLD_K1 = Math.fround(1.2);
+const OLD_B = 0.5;
+const MAX_SCORE = 1e100;
 
-interface ScoredTerm {
-  readonly node: Node;
-  readonly weight: number;
-  /** The documents that have it. A pattern counts as one rare word. */
-  documents: number;
+/**
+ * TFIDF and the older BM25 give a word three scores, as Redis does: for its own spelling, for that of its stem, and for
+ * all other words with the stem, among which it may be itself. These are the matchers of the first two.
+ */
+function spellingsOf(binder: Binder, { node }: QueryWord): readonly [own: TermMatcher, stem: TermMatcher] | null {
+  if (node.kind !== 'word' || node.stem === null) return null;
+  return [binder.word({ ...node, stem: null }), binder.word({ ...node, text: node.stem, stem: null })];
 }
 
 /** Scores the documents of one query. `count` and `score` need the latch of the part's shard. */
 export class Scorer {
-  private readonly terms: ScoredTerm[] = [];
+  /** BM25STD.NORM divides by it. Whoever walks sets it to the highest score that BM25STD gives. */
+  highest = 1;
+  private readonly filter: Node;
+  private readonly scoring: Scoring;
+  private readonly words: readonly QueryWord[];
+  private readonly finder: WordFinder;
+  /** The documents that have each word. A pattern counts as one rare word. */
+  private readonly having: number[];
+  /** The documents that have each of the two spellings of each word. */
+  private readonly havingSpelling: [own: number, stem: number][];
+  private spellings: { binder: Binder; ofWords: ReturnType<typeof spellingsOf>[] } | null = null;
+  /** The score of each match of a query without words, before that of the document. */
+  private readonly withoutWords: number;
   private documents = 0;
   private totalLength = 0;
 
-  constructor(filter: Node) {
-    this.addTerms(filter, 1);
+  constructor(filter: Node, scoring: Scoring, language: Language, budget: Budget) {
+    this.filter = filter;
+    this.scoring = scoring;
+    this.words = queryWords(filter);
+    this.finder = new WordFinder(this.words, language, budget);
+    this.having = this.words.map(() => 0);
+    this.havingSpelling = this.words.map(() => [0, 0]);
+    this.withoutWords = scoring.name.startsWith('BM25STD') && hasOnlyTags(filter) ? 0 : 1;
   }
 
-  private addTerms(node: Node, weight: number): void {
-    if (node.kind === 'and' || node.kind === 'or') for (const child of node.children) this.addTerms(child, weight);
-    else if (node.kind === 'phrase') for (const word of node.words) this.addTerms(word, weight);
-    else if (node.kind === 'optional') this.addTerms(node.child, weight);
-    else if (node.kind === 'weighted') this.addTerms(node.child, Math.min(weight * node.weight, 1e100));
-    else if (node.kind === 'word' || (node.kind === 'pattern' && node.space === 0))
-      this.terms.push({ node, weight, documents: 0 });
-  }
-
-  /** False if all documents have the same score. */
+  /** False if the scores need no call of `count`. */
   get needsCounts(): boolean {
-    return this.terms.length > 0;
+    return this.words.length > 0 && /^(BM25|TFIDF)/.test(this.scoring.name);
   }
 
   /** Adds the counts of a part. Call it for each shard before the first `score`. */
@@ -45,21 +65,117 @@ export class Scorer {
     this.documents += part.get(PART.documents);
     this.totalLength += part.getDouble(PART_F64.totalLength);
     const binder = new Binder(part, 0, budget);
-    for (const term of this.terms) if (term.node.kind === 'word') term.documents += binder.word(term.node).size;
+    for (const [i, { node }] of this.words.entries())
+      if (node.kind === 'word') this.having[i] += binder.word(node).size;
+    if (this.scoring.name.startsWith('BM25STD')) return;
+    for (const [i, word] of this.words.entries())
+      for (const [k, { size }] of spellingsOf(binder, word)?.entries() ?? []) this.havingSpelling[i][k] += size;
   }
 
   /** `binder` has bound the filter. */
   score(part: IndexPart, binder: Binder, doc: number): number {
-    if (!this.needsCounts) return part.index.score;
-    const { documents, totalLength } = this;
+    const own = part.index.score;
+    switch (this.scoring.name) {
+      case 'BM25STD':
+        return own * this.standard(part, binder, doc);
+      case 'BM25STD.NORM':
+        // A document that came after the highest score was found may have a higher one.
+        return Math.min((own * this.standard(part, binder, doc)) / (this.highest || 1), 1);
+      case 'BM25STD.TANH':
+        return Math.tanh((own * this.standard(part, binder, doc)) / this.scoring.tanhFactor);
+      case 'DISMAX':
+        return this.words.length === 0 ? 1 : bestFrequencies(this.filter, binder, doc);
+      case 'DOCSCORE':
+        return own;
+      // It compares payloads, and no document has one.
+      case 'HAMMING':
+        return 0;
+      default:
+        return own * this.byRarityAndDistance(binder, doc);
+    }
+  }
+
+  private withinDocuments(having: number): number {
+    return Math.min(Math.max(having, 1), this.documents);
+  }
+
+  private standard(part: IndexPart, binder: Binder, doc: number): number {
+    const { documents, totalLength, words } = this;
+    if (words.length === 0) return this.withoutWords;
     const relativeLength = totalLength === 0 ? 1 : (part.tools.docs.lengthOf(doc) * documents) / totalLength;
     let sum = 0;
-    for (const term of this.terms) {
-      const frequency = binder.bound.get(term.node)!.frequency(doc);
-      const having = Math.min(Math.max(term.documents, 1), documents);
+    for (let i = 0; i < words.length; i++) {
+      const frequency = binder.bound.get(words[i].node)!.frequency(doc);
+      const having = this.withinDocuments(this.having[i]);
       const rarity = Math.log(1 + (documents - having + 0.5) / (having + 0.5));
-      sum += (term.weight * rarity * frequency * (K1 + 1)) / (frequency + K1 * (1 - B + B * relativeLength));
+      sum += (words[i].weight * rarity * frequency * (K1 + 1)) / (frequency + K1 * (1 - B + B * relativeLength));
     }
-    return sum * part.index.score;
+    return sum;
   }
+
+  /** TFIDF, TFIDF.DOCNORM and the older BM25. */
+  private byRarityAndDistance(binder: Binder, doc: number): number {
+    const { documents, totalLength, words } = this;
+    const { name } = this.scoring;
+    if (words.length === 0) return this.withoutWords;
+    const damping = OLD_K1 * (1 - OLD_B + (OLD_B * totalLength) / (documents || 1));
+    const scoreOf = (frequency: number, having: number): number => {
+      const rarity = Math.floor(Math.log2(1 + (documents + 1) / (this.withinDocuments(having) || 1)));
+      return rarity * (name === 'BM25' ? frequency / (frequency + damping) : frequency);
+    };
+    if (this.spellings?.binder !== binder)
+      this.spellings = { binder, ofWords: words.map((word) => spellingsOf(binder, word)) };
+    const present: number[] = [];
+    let sum = 0;
+    for (let i = 0; i < words.length; i++) {
+      const frequency = binder.bound.get(words[i].node)!.frequency(doc);
+      if (frequency === 0) continue;
+      present.push(i);
+      const { node, weight } = words[i];
+      const [own = 0, ofStem = 0] = this.spellings.ofWords[i]?.map((one) => one.frequency(doc)) ?? [];
+      const [havingOwn, havingStem] = this.havingSpelling[i];
+      sum += weight * scoreOf(Math.max(frequency - ofStem, 0), this.having[i] - havingStem);
+      sum += weight * scoreOf(own, havingOwn);
+      if (node.kind === 'word' && node.stem !== node.text) sum += weight * scoreOf(ofStem, havingStem);
+    }
+    if (sum === 0) return 0;
+    if (name !== 'BM25') sum /= binder.frequencies(doc)[name === 'TFIDF' ? 'highest' : 'sum'];
+    return present.length < 2 ? sum : sum / this.distanceOf(present, binder, doc);
+  }
+
+  /** Returns how far these words lie apart: the root of the summed squares of the gaps between neighbours. */
+  private distanceOf(present: readonly number[], binder: Binder, doc: number): number {
+    const ranks = new Map(present.map((word, rank) => [word, rank]));
+    const lastSeen = present.map(() => Number.NEGATIVE_INFINITY);
+    // Each is the least distance between the word of its rank and the next one.
+    const gaps = present.slice(1).map(() => Number.POSITIVE_INFINITY);
+    let position = 0;
+    binder.eachWordOf(doc, (word, field) => {
+      position++;
+      for (const found of this.finder.find(word, field)) {
+        const rank = ranks.get(found);
+        if (rank === undefined) continue;
+        lastSeen[rank] = position;
+        if (rank > 0) gaps[rank - 1] = Math.min(gaps[rank - 1], position - lastSeen[rank - 1]);
+        if (rank < gaps.length) gaps[rank] = Math.min(gaps[rank], position - lastSeen[rank + 1]);
+      }
+    });
+    const squares = gaps.reduce((sum, gap) => (Number.isFinite(gap) ? sum + gap * gap : sum), 0);
+    return Math.max(Math.floor(Math.sqrt(squares)), 1);
+  }
+}
+
+function hasOnlyTags(node: Node): boolean {
+  if (node.kind === 'and' || node.kind === 'or') return node.children.every(hasOnlyTags);
+  return node.kind === 'weighted' ? hasOnlyTags(node.child) : node.kind === 'terms' || node.kind === 'pattern';
+}
+
+/** DISMAX: the sum of the frequencies of the words, in which only the best one of several alternatives counts. */
+function bestFrequencies(node: Node, binder: Binder, doc: number): number {
+  const of = (child: Node): number => bestFrequencies(child, binder, doc);
+  if (node.kind === 'or') return node.children.reduce((best, child) => Math.max(best, of(child)), 0);
+  if (node.kind === 'and') return node.children.reduce((sum, child) => sum + of(child), 0);
+  if (node.kind === 'optional') return of(node.child);
+  if (node.kind === 'weighted') return Math.min(node.weight * of(node.child), MAX_SCORE);
+  return queryWords(node).reduce((sum, word) => sum + binder.bound.get(word.node)!.frequency(doc), 0);
 }

@@ -13,7 +13,6 @@ import type { IndexPart } from '../index/index-part.ts';
 import { PART } from '../index/part-layout.ts';
 import { STEP_MS } from '../index/shard-indexes.ts';
 import type { SearchCall, Steps } from '../search-call.ts';
-import { notSupported } from '../search-error.ts';
 import { Binder, type Matcher } from './matchers.ts';
 import { checkComplete, currentPart, nextStep } from './open-part.ts';
 import { Scorer } from './scores.ts';
@@ -56,10 +55,23 @@ function requiredRange(node: Node): VectorRangeNode | null {
   return node.kind === 'vectorRange' ? node : null;
 }
 
-/**
- * The walk of one query, which passes its matches to `sink`. The constructor throws SearchError if scores are wanted of
- * a scorer that is not supported.
- */
+/** Returns the highest score that BM25STD gives to a match of the query's filter. */
+function* highestScore(call: SearchCall, query: Query): Steps<number> {
+  let highest = 0;
+  const sink: MatchSink = {
+    limit: Number.POSITIVE_INFINITY,
+    isFull: false,
+    add(walk, doc) {
+      highest = Math.max(highest, walk.scoreOf(doc));
+    },
+    endStep() {},
+  };
+  const scoring = { ...query.scoring, name: 'BM25STD' } as const;
+  yield* new ShardWalk(call, { ...query, nearest: null, scoring }, sink, true).run();
+  return highest;
+}
+
+/** The walk of one query, which passes its matches to `sink`. */
 export class ShardWalk {
   readonly call: SearchCall;
   part!: IndexPart;
@@ -78,11 +90,10 @@ export class ShardWalk {
   private readonly stale: number[] = [];
 
   constructor(call: SearchCall, query: Query, sink: MatchSink, withScores: boolean) {
-    if (withScores && query.otherScorer !== null) throw notSupported(`the scorer ${query.otherScorer}`);
     this.call = call;
     this.query = query;
     this.sink = sink;
-    this.scorer = withScores ? new Scorer(query.filter) : null;
+    this.scorer = withScores ? new Scorer(query.filter, query.scoring, call.budget) : null;
     this.range = query.nearest === null ? requiredRange(query.filter) : null;
     const vector = query.nearest ?? this.range;
     this.scanned = vector?.field.hasSeveralMatches === false ? vector : null;
@@ -95,6 +106,8 @@ export class ShardWalk {
   *run(): Steps {
     const { call, scorer } = this;
     const { shards } = call.ctx;
+    if (scorer !== null && this.query.scoring.name === 'BM25STD.NORM')
+      scorer.highest = yield* highestScore(call, this.query);
     if (scorer?.needsCounts)
       for (let shard = 0; shard < shards; shard++) scorer.count(yield* currentPart(call, shard), call.budget);
     for (let shard = 0; shard < shards; shard++) {

@@ -1,5 +1,6 @@
 /** The parts of a parsed query. All texts are latin1. */
 import type { Field } from '../definitions/schema.ts';
+import type { ScorerName } from '../search-settings.ts';
 
 /** The numbers of the TEXT fields in which words count, or null for all. */
 export type Scope = ReadonlySet<number> | null;
@@ -66,6 +67,12 @@ export type Node =
   | CircleNode
   | VectorRangeNode;
 
+export interface Scoring {
+  readonly name: ScorerName;
+  /** BM25STD.TANH divides by it. */
+  readonly tanhFactor: number;
+}
+
 export interface Query {
   readonly filter: Node;
   readonly nearest: (VectorQuery & { readonly count: number }) | null;
@@ -73,9 +80,5 @@ export interface Query {
   readonly distances: readonly VectorQuery[];
   readonly distanceNames: readonly string[];
   readonly timeoutMs: number;
-  /**
-   * The name of a scorer that is not built, or null. It is refused only if scores count, because redis-py names TFIDF
-   * in each FT.AGGREGATE.
-   */
-  readonly otherScorer: string | null;
+  readonly scoring: Scoring;
 }

@@ -20,8 +20,8 @@ import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree, type TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { compareViews, LEX_END, type LexRange, type ScoreRange } from './score-range.ts';
 
-const MEMBER_BYTES_MASK = 0xffffff;
-const MEMBER_AT = 16;
+export const MEMBER_BYTES_MASK = 0xffffff;
+export const MEMBER_AT = 16;
 const ROOT_BYTES = 16;
 /** The longest member, in bytes. */
 export const MAX_MEMBER_BYTES = 0xfffffe;

@@ -9,6 +9,7 @@ import { LARGE_JSON } from './large-json.ts';
 import { LARGE_HASHES, LARGE_LISTS, LARGE_SETS } from './large-lists.ts';
 import { LARGE_GEO, LARGE_SORTED_SETS, LARGE_STREAMS } from './large-sorted-sets.ts';
 import { LARGE_HYPER_LOG_LOGS, LARGE_STRINGS, MANY_KEYS } from './large-strings.ts';
+import { LARGE_SUGGESTIONS } from './large-suggestions.ts';
 import { LARGE_VECTOR_SETS } from './large-vector-sets.ts';
 
 const channel = (i: number) => `channel:${i}`;
@@ -92,6 +93,7 @@ export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_HYPER_LOG_LOGS,
   LARGE_JSON,
   LARGE_BLOOM,
+  LARGE_SUGGESTIONS,
   LARGE_VECTOR_SETS,
   LARGE_LISTS,
   LARGE_SETS,
@@ -116,7 +118,7 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   fcall: ITS_SCRIPT,
   fcall_ro: ITS_SCRIPT,
   ...Object.fromEntries(
-    'create alter dropindex aliasadd aliasupdate aliasdel _list search info tagvals aggregate cursor'
+    'create alter dropindex aliasadd aliasupdate aliasdel _list search info tagvals aggregate hybrid cursor'
       .split(' ')
       .map((name) => [`ft.${name}`, 'needs an index, and works in steps: bench/features/search.ts']),
   ),

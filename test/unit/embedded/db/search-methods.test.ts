@@ -49,6 +49,28 @@ test('ftSearch gives keys, fields, scores and distances', () => {
   expect(() => db.ftSearch('shoes', '@cost:[')).toThrow('Syntax error');
 });
 
+test('ftHybrid, highlighting and suggestions', () => {
+  const options = { knn: [2, 'K', 1], textScoreAs: 't', vectorScoreAs: 'v', scorer: 'DISMAX' };
+  expectResult(db.ftHybrid('shoes', 'red', '@look', blobOf([1, 0]), [['LOAD', 1, '@name']], options), {
+    total: 2,
+    results: [
+      { name: 'Red boots', t: '1' },
+      { name: 'Grüne shoes', v: '1' },
+    ],
+  });
+  expectResult(db.ftSearch('shoes', 'red', { return: ['name'], highlight: ['TAGS', '[', ']'] }).documents, [
+    { id: 'boot:2', value: { name: '[Red] boots' } },
+  ]);
+  expectResult([db.ftSugadd('words', 'abcd', 4, { payload: 'x' }), db.ftSugadd('words', 'aefg', 2)], [1, 2]);
+  expectResult(db.ftSugget('words', 'a'), ['abcd', 'aefg']);
+  expectResult(db.ftSugget('words', 'a', { withscores: true, max: 1 }), [{ suggestion: 'abcd', score: 2 }]);
+  expectResult(db.ftSugget('words', 'ae', { withpayloads: true }), [{ suggestion: 'aefg', payload: null }]);
+  expectResult(db.ftSugget('words', 'a', { withpayloads: true, withscores: true, max: 1 }), [
+    { suggestion: 'abcd', score: 2, payload: 'x' },
+  ]);
+  db.del('words');
+});
+
 test('ftAggregate takes steps, and gives rows or a cursor', async () => {
   const steps = [
     ['FILTER', '@cost > $min'],

@@ -3,13 +3,14 @@
  * throws.
  */
 import { expect, test } from 'vitest';
+import { SCORERS } from '../../../../src/features/search/search-settings.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { DATABASES } from '../../../e2e/fuzz/argument-values.ts';
 import { CommandGenerator, WRITE_COMMANDS } from '../../../e2e/fuzz/command-generator.ts';
 import { collectPayloads, typeOfGroup, type Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 import { decodeReply } from '../../../support/reply-reader.ts';
-import { createIndex, randomChange, randomQuery } from './search-model.ts';
+import { createIndex, randomChange, randomHybridQuery, randomQuery } from './search-model.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
 const SEED = seedOf('SEARCH_SEED');
@@ -69,11 +70,16 @@ test.each([false, true])(`damaged queries and schemas get a reply (JSON: %s, SEA
   const counts = { answered: 0, refused: 0 };
   for (let i = 0; i < COMMANDS; i++) {
     const isSchema = random.chance(1 / 10);
-    const words = isSchema ? createIndex(isJson).with(1, 'other') : randomQuery(random).words;
-    if (!isSchema && random.chance(1 / 2))
-      words.splice(-2, 2, 'WITHSCORES', 'PARAMS', 2, 'p', blobOf([1e38, -1e38, 0]));
+    const isHybrid = !isSchema && random.chance(1 / 4);
+    const words = isSchema
+      ? createIndex(isJson).with(1, 'other')
+      : (isHybrid ? randomHybridQuery : randomQuery)(random).words;
+    if (!isSchema && !isHybrid && random.chance(1 / 2))
+      words.splice(-2, 2, 'WITHSCORES', 'SCORER', random.one(SCORERS), 'PARAMS', 2, 'p', blobOf([1e38, -1e38, 0]));
+    if (words.includes('NOCONTENT') && random.chance(1 / 3))
+      words.splice(words.indexOf('NOCONTENT'), 1, 'RETURN', 1, 'body', 'HIGHLIGHT', 'SUMMARIZE', 'LEN', 2);
     for (let times = random.between(1, 3); times > 0; times--) {
-      const at = !isSchema && random.chance(3 / 4) ? 2 : random.between(2, words.length - 1);
+      const at = !isSchema && !isHybrid && random.chance(3 / 4) ? 2 : random.between(2, words.length - 1);
       words[at] = at === 2 || random.chance(1 / 2) ? damaged(String(words[at])) : random.one(PIECES);
     }
     const replies = [server.call(...words)];

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
-import { createIndex, KEYS, randomChange, randomQuery, readDocuments } from './search-model.ts';
+import { anyQuery, createIndex, KEYS, randomChange, readDocuments } from './search-model.ts';
 import { SearchServer } from './search-server.ts';
 
 const SEED = seedOf('SEARCH_SEED');
@@ -15,7 +15,7 @@ function changeAndUndo(server: SearchServer, random: SeededChoice, isJson: boole
     const words = randomChange(random, isJson);
     if (words[0] !== 'EVAL') server.call(...words);
   }
-  if (random.chance(1 / 2)) server.call(...randomQuery(random).words);
+  if (random.chance(1 / 2)) server.call(...anyQuery(random).words);
   undo();
 }
 
@@ -46,13 +46,13 @@ test.each([
     if (round % 20 === 10) evictSome(server);
     server.nowMs += random.between(0, 39);
     if (random.chance(1 / 4)) server.indexBytes();
-    const queries = Array.from({ length: 6 }, () => randomQuery(random));
+    const queries = Array.from({ length: 6 }, () => anyQuery(random));
     // The scan comes last, because it removes what has expired.
     const replies = queries.map(({ words }) => server.call(...words));
     const documents = await readDocuments(call, isJson);
     for (const [i, query] of queries.entries()) {
       expect(replies[i], `seed ${SEED}, round ${round}: ${query.words.join(' ')}`).toEqual(query.answer(documents));
-      hits += (replies[i] as number[])[0];
+      hits += (replies[i] as unknown[]).find((one) => typeof one === 'number')!;
     }
   }
   expect(hits).toBeGreaterThan(ROUNDS * 6);

@@ -2,6 +2,7 @@
  * Random changes and queries for an index named `i`, and their answers by a plain scan. It shares no code with the
  * index.
  */
+import { expect } from 'vitest';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 
 type Word = string | number | Buffer;
@@ -218,4 +219,53 @@ export function randomQuery(random: SeededChoice): { words: Word[]; answer(docum
       return [hits.length, ...hits.slice(offset, offset + limit).map(({ key }) => key)];
     },
   };
+}
+
+/** Works like `randomQuery` for FT.HYBRID. With DOCSCORE all hits of the words are equal, so their keys order them. */
+export function randomHybridQuery(random: SeededChoice): ReturnType<typeof randomQuery> {
+  const vector = randomVector(random);
+  const [[text, hasWords], [filter, passes]] = [0, 1].map(() => randomFilter(random, vector, 1));
+  const [k, radius, window] = [random.between(0, 8), random.between(0, 40), random.between(1, 12)];
+  const method = k > 0 ? ['KNN', 2, 'K', k] : ['RANGE', 2, 'RADIUS', radius];
+  const distance = (doc: Document): number => squaredDistance(doc.vector!, vector);
+  return {
+    words: [
+      ...['FT.HYBRID', 'i', 'SEARCH', text, 'SCORER', 'DOCSCORE', 'VSIM', '@v', '$v', ...method, 'FILTER', filter],
+      ...[
+        'COMBINE',
+        'RRF',
+        2,
+        'WINDOW',
+        window,
+        'LOAD',
+        1,
+        '@__key',
+        'LIMIT',
+        0,
+        100,
+        'PARAMS',
+        2,
+        'v',
+        blobOf(vector),
+      ],
+    ],
+    answer(documents) {
+      const near = documents.filter((doc) => doc.vector !== null && passes(doc) && (k > 0 || distance(doc) <= radius));
+      const lists = [
+        documents.filter(hasWords),
+        near.sort((a, b) => distance(a) - distance(b)).slice(0, k || undefined),
+      ];
+      const scores = new Map<Document, number>();
+      for (const list of lists)
+        for (const [i, doc] of list.slice(0, window).entries()) scores.set(doc, (scores.get(doc) ?? 0) + 1 / (61 + i));
+      const hits = documents.filter((doc) => scores.has(doc)).sort((a, b) => scores.get(b)! - scores.get(a)!);
+      const rows = hits.map(({ key }) => ['__key', key]);
+      return ['total_results', rows.length, 'results', rows, 'warnings', [], 'execution_time', expect.anything()];
+    },
+  };
+}
+
+/** Returns an FT.SEARCH, or sometimes an FT.HYBRID. */
+export function anyQuery(random: SeededChoice): ReturnType<typeof randomQuery> {
+  return random.chance(1 / 4) ? randomHybridQuery(random) : randomQuery(random);
 }

@@ -1,0 +1,260 @@
+/** HIGHLIGHT and SUMMARIZE of FT.SEARCH. They change the loaded texts of the hits, in steps that need no latch. */
+import type { Budget } from '../../../engine/api/budget.ts';
+import { BestItems } from '../../vectors/best-items.ts';
+import type { Field, IndexDefinition } from '../definitions/schema.ts';
+import { MAX_LOADED_BYTES } from '../index/key-reader.ts';
+import { eachWord, IS_WORD_BYTE } from '../index/tokens.ts';
+import type { Hit } from '../query/find-hits.ts';
+import type { LoadedField } from '../query/load-fields.ts';
+import { queryWords, WordFinder } from '../query/query-words.ts';
+import type { Query } from '../query/syntax.ts';
+import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
+import { SearchError, shown } from '../search-error.ts';
+import type { Words } from '../words.ts';
+
+/** LEN counts words of this many bytes, so that a summary is as long as that of Redis. */
+const BYTES_PER_WORD = 6;
+/** Matches with at most this many words between them are in the same fragment. */
+const MAX_GAP = 7;
+const MATCH_BYTES = 160;
+const WORK = { byte: 16, word: 64, match: 64 } as const;
+
+/** A word of the query at text[start, end). */
+interface Match {
+  readonly start: number;
+  readonly end: number;
+  /** The number of words before it. */
+  readonly position: number;
+  /** Which word of the query it is. */
+  readonly word: number;
+}
+
+/** The matches from `first` to `last`, among which are `words` different words of the query. */
+interface Fragment {
+  readonly first: number;
+  readonly last: number;
+  readonly words: number;
+}
+
+/** The fields that an option is for. It is null without the option. */
+type Chosen = ReadonlySet<Field> | null;
+
+/** The two options of one command. All methods throw SearchError and the errors of the budget. */
+export class TextMarks {
+  private readonly index: IndexDefinition;
+  private readonly budget: Budget;
+  private highlighted: Chosen = null;
+  private tags = ['<b>', '</b>'];
+  private summarized: Chosen = null;
+  private fragments = 3;
+  private contextWords = 20;
+  private separator = '... ';
+
+  constructor({ index, budget }: SearchCall) {
+    this.index = index;
+    this.budget = budget;
+  }
+
+  get isUsed(): boolean {
+    return this.highlighted !== null || this.summarized !== null;
+  }
+
+  /** Returns true if it has taken an option from `words`. */
+  take(words: Words): boolean {
+    if (words.takes('HIGHLIGHT')) {
+      this.highlighted = this.takeFields(words, this.highlighted);
+      if (words.takes('TAGS')) this.tags = [words.next('TAGS'), words.next('TAGS')];
+      return true;
+    }
+    if (!words.takes('SUMMARIZE')) return false;
+    this.summarized = this.takeFields(words, this.summarized);
+    for (;;) {
+      if (words.takes('FRAGS')) this.fragments = words.count('FRAGS');
+      else if (words.takes('LEN')) this.contextWords = words.count('LEN');
+      else if (words.takes('SEPARATOR')) this.separator = words.next('SEPARATOR');
+      else return true;
+    }
+  }
+
+  private takeFields(words: Words, before: Chosen): Chosen {
+    if (before !== null) throw new SearchError('HIGHLIGHT and SUMMARIZE can each be given only once');
+    const named = (words.takes('FIELDS') ? words.list('FIELDS') : []).map((name) => {
+      const field = this.index.field(name);
+      if (field === undefined) throw new SearchError(`Property \`${shown(name)}\` is not in schema`);
+      return field;
+    });
+    const fields = named.length > 0 ? named : this.index.fields;
+    return new Set(fields.filter(({ type, flags }) => type === 'TEXT' && !flags.has('NOINDEX')));
+  }
+
+  /** Changes the fields of the hits. `returned` are those of RETURN, or null without it. */
+  *apply(hits: readonly Hit[], query: Query, returned: readonly LoadedField[] | null): Steps {
+    const { index, budget } = this;
+    if (index.isJson && returned === null)
+      throw new SearchError('ERR HIGHLIGHT and SUMMARIZE need RETURN with the fields of a JSON document');
+    const byPath = new Map(
+      [...(this.highlighted ?? []), ...(this.summarized ?? [])].map((field) => [field.path, field]),
+    );
+    const sources = new Map(returned?.map(({ name, source }) => [name, source]));
+    const finder = new WordFinder(queryWords(query.filter), index.language, budget);
+    for (const { fields } of hits)
+      for (const [name, text] of fields) {
+        if (budget.needsPause(WORK.word)) yield NO_LATCH;
+        const field = byPath.get(sources.get(name) ?? name);
+        if (field === undefined) continue;
+        const matches = yield* this.matchesIn(text, field, finder);
+        const tags = this.highlighted?.has(field) ? this.tags : ['', ''];
+        const marked = new MarkedText(text, matches, tags, budget);
+        if (this.summarized?.has(field)) yield* this.summarize(marked);
+        else yield* marked.copy(0, text.length, 0, matches.length - 1);
+        fields.set(name, marked.result);
+        budget.release(matches.length * MATCH_BYTES);
+      }
+  }
+
+  private *matchesIn(text: string, field: Field, finder: WordFinder): Steps<Match[]> {
+    const { budget, index } = this;
+    const matches: Match[] = [];
+    budget.allowFor(0, text.length);
+    for (let start = 0, position = 0; start < text.length; start++) {
+      const end = wordEnd(text, start);
+      if (end > start) {
+        let word: number | undefined;
+        eachWord(text.slice(start, end), (indexed) => {
+          if (!index.stopWords.has(indexed)) word ??= finder.find(indexed, field)[0];
+        });
+        if (word !== undefined) {
+          budget.hold(MATCH_BYTES);
+          matches.push({ start, end, position, word });
+        }
+        position++;
+      }
+      if (budget.needsPause(WORK.word + (end - start) * WORK.byte)) {
+        yield NO_LATCH;
+        budget.allowFor(0, text.length);
+      }
+      start = end;
+    }
+    return matches;
+  }
+
+  /** Copies the best fragments in their order, or the beginning of a text without matches. */
+  private *summarize(marked: MarkedText): Steps {
+    const { text, matches } = marked;
+    marked.joinsLines = true;
+    if (matches.length === 0) {
+      yield* marked.copy(0, endBefore(text, 0, this.contextWords * BYTES_PER_WORD), 0, -1);
+      return;
+    }
+    let copied = 0;
+    for (const { first, last } of yield* this.bestFragments(matches)) {
+      const between = matches[last].position - matches[first].position - (last - first);
+      const context = Math.max(Math.floor((this.contextWords - between) / 2), 0) * BYTES_PER_WORD;
+      const earliest = Math.max(matches[first].start - context + 1, matches[first - 1]?.end ?? 0, copied);
+      const latest = Math.min(matches[last].end + context, (matches[last + 1]?.start ?? Number.POSITIVE_INFINITY) - 1);
+      copied = endBefore(text, matches[last].end, latest);
+      yield* marked.copy(startBehind(text, earliest, matches[first].start), copied, first, last);
+      marked.add(this.separator);
+    }
+  }
+
+  /** The best have the most different words, and then the most matches. */
+  private *bestFragments(matches: readonly Match[]): Steps<Fragment[]> {
+    const best = new BestItems<Fragment>(
+      this.fragments,
+      (a, b) => b.words - a.words || b.last - b.first - (a.last - a.first) || a.first - b.first,
+    );
+    const words = new Set<number>();
+    for (let first = 0, last = 0; last < matches.length; last++) {
+      if (this.budget.needsPause(WORK.match)) yield NO_LATCH;
+      words.add(matches[last].word);
+      if (last + 1 < matches.length && matches[last + 1].position - matches[last].position <= MAX_GAP + 1) continue;
+      best.offer({ first, last, words: words.size });
+      words.clear();
+      first = last + 1;
+    }
+    const byFirst = new Array<Fragment | null>(matches.length).fill(null);
+    while (best.size > 0) {
+      if (this.budget.needsPause(WORK.match)) yield NO_LATCH;
+      byFirst[best.last.first] = best.last;
+      best.takeLast();
+    }
+    return byFirst.filter((fragment) => fragment !== null);
+  }
+}
+
+/** Builds a text from pieces of another. The budget holds it, because tags and separators can multiply its length. */
+class MarkedText {
+  readonly text: string;
+  readonly matches: readonly Match[];
+  /** True if each run of white space becomes one space. */
+  joinsLines = false;
+  private readonly tags: readonly string[];
+  private readonly budget: Budget;
+  private readonly pieces: string[] = [];
+  private bytes = 0;
+
+  constructor(text: string, matches: readonly Match[], tags: readonly string[], budget: Budget) {
+    this.text = text;
+    this.matches = matches;
+    this.tags = tags;
+    this.budget = budget;
+  }
+
+  get result(): string {
+    return this.pieces.join('');
+  }
+
+  add(piece: string): void {
+    this.bytes += piece.length;
+    if (this.bytes > MAX_LOADED_BYTES) throw new SearchError('ERR a value is too long for the reply to a query');
+    this.budget.hold(piece.length);
+    this.pieces.push(piece);
+  }
+
+  /** Adds text[start, end), with tags around the matches from `first` to `last`. */
+  *copy(start: number, end: number, first: number, last: number): Steps {
+    let at = start;
+    for (let i = first; i <= last; i++) {
+      const match = this.matches[i];
+      this.addPlain(at, match.start);
+      this.add(this.tags[0] + this.text.slice(match.start, match.end) + this.tags[1]);
+      if (this.budget.needsPause(WORK.match + match.end - at)) yield NO_LATCH;
+      at = match.end;
+    }
+    this.addPlain(at, end);
+  }
+
+  private addPlain(start: number, end: number): void {
+    const piece = this.text.slice(start, end);
+    this.add(this.joinsLines ? piece.replace(/[\t-\r ]+/g, ' ') : piece);
+  }
+}
+
+/** Returns the end of the word that begins at `start`, or `start`. A backslash takes the next character into it. */
+function wordEnd(text: string, start: number): number {
+  for (let at = start; ; at++) {
+    if (text[at] === '\\' && at + 1 < text.length) at++;
+    else if (!isInWord(text, at)) return at;
+  }
+}
+
+function isInWord(text: string, at: number): boolean {
+  return at >= 0 && at < text.length && IS_WORD_BYTE[text.charCodeAt(at)] === 1;
+}
+
+/** Returns the first start of a word or of the text from `earliest` on, or `latest`. */
+function startBehind(text: string, earliest: number, latest: number): number {
+  let at = Math.min(earliest, latest);
+  if (at === 0) return 0;
+  while (at < latest && (isInWord(text, at - 1) || !isInWord(text, at))) at++;
+  return at;
+}
+
+/** Returns the last end of a word or of the text up to `latest`, or `earliest`. */
+function endBefore(text: string, earliest: number, latest: number): number {
+  if (latest >= text.length) return text.length;
+  let at = latest;
+  while (at > earliest && (isInWord(text, at) || !isInWord(text, at - 1))) at--;
+  return at;
+}

@@ -1,0 +1,142 @@
+/** FT.HYBRID: runs a search for words and one for a vector, merges their best hits, and aggregates these. */
+import type { Budget } from '../../../engine/api/budget.ts';
+import { BestItems } from '../../vectors/best-items.ts';
+import { rowMaker } from '../aggregate/ft-aggregate.ts';
+import { planStages, SCORE_PROPERTY } from '../aggregate/plan.ts';
+import { RowEncoder } from '../aggregate/row-encoder.ts';
+import { copyRows } from '../aggregate/row-pages.ts';
+import { compareValues, type Row } from '../aggregate/row-values.ts';
+import { Pipeline } from '../aggregate/stages.ts';
+import { bestHits, type Hit, type RankedHit } from '../query/find-hits.ts';
+import { fieldToLoad, KEY_FIELD } from '../query/load-fields.ts';
+import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
+import { SearchError, shown } from '../search-error.ts';
+import { HybridRequest } from './hybrid-request.ts';
+
+const DEFAULT_ROWS = 10;
+const MERGED_BYTES = 160;
+const WORK_PER_HIT = 256;
+
+/** A document that one of the searches has found, or both. */
+interface Merged {
+  readonly hit: Hit;
+  combined: number;
+  text?: number;
+  vector?: number;
+}
+
+/** Runs the command in steps, from the word behind the index on. Throws SearchError, also after the timeout. */
+export function* ftHybrid(call: SearchCall): Steps {
+  const { index, budget, reply } = call;
+  const beganMs = call.uptimeMs();
+  const request = new HybridRequest(call);
+  const { aggregation, options, textQuery, vectorQuery, window } = request;
+  const { loads, steps } = aggregation;
+  const showsScore = completeRequest(request);
+  const parameter = (name: string): string => {
+    const value = options.params.get(name);
+    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
+    return value;
+  };
+  const given = [SCORE_PROPERTY, ...Object.values(request.names)];
+  const stages = yield* planStages(aggregation, { index, given, budget, parameter, random32: call.ctx.random32 });
+  const fields = [...loads]
+    .filter(([, source]) => !given.includes(source))
+    .map(([name, source]) => fieldToLoad(call, source, name));
+
+  const wanted = { fields, loadsAll: aggregation.loadsAll, withScores: false, omitsDistances: true };
+  const byText = yield* bestHits(call, textQuery, wanted, null, window);
+  const nearestFirst = { by: vectorQuery.distances[0], isDescending: false };
+  const byVector = yield* bestHits(call, vectorQuery, wanted, nearestFirst, window);
+  const merged = yield* call.timedSteps(options.timeoutMs, merge(request, byText.hits, byVector.hits, budget));
+
+  const encoder = new RowEncoder(reply.resp, budget, 'plain');
+  const hidesScore = !showsScore && !steps.some(({ kind }) => kind === 'GROUPBY');
+  const pipeline = new Pipeline(stages, budget, (row) => {
+    if (hidesScore) row.values.delete(SCORE_PROPERTY);
+    return encoder.add(row);
+  });
+  yield* call.timedSteps(options.timeoutMs, pipeline.feed(rowsOf(call, request, merged)));
+  yield* call.timedSteps(options.timeoutMs, pipeline.finish());
+  yield* replyRows(call, encoder, pipeline.total, beganMs);
+}
+
+/** Adds what the command does without LOAD and LIMIT. Returns true if the rows of the reply have `__score`. */
+function completeRequest({ aggregation: { loads, loadsAll, steps }, names }: HybridRequest): boolean {
+  const hasLoad = loadsAll || loads.size > 0;
+  if (!hasLoad) loads.set(KEY_FIELD, KEY_FIELD);
+  if (!steps.some((step) => step.kind === 'LIMIT' || (step.kind === 'SORTBY' && step.max !== null)))
+    steps.push({ kind: 'LIMIT', offset: 0, count: DEFAULT_ROWS });
+  const isApplied = steps.some((step) => step.kind === 'APPLY' && step.name === SCORE_PROPERTY);
+  const isNamed = loads.has(SCORE_PROPERTY) || isApplied || Object.values(names).includes(SCORE_PROPERTY);
+  return isNamed || (!hasLoad && names.combined === undefined);
+}
+
+/** Returns the documents of both lists, the best last. A document in both has the fields that the first has read. */
+function* merge(
+  { combination, vectorQuery }: HybridRequest,
+  byText: readonly RankedHit[],
+  byVector: readonly RankedHit[],
+  budget: Budget,
+): Steps<Merged[]> {
+  const { metric } = vectorQuery.distances[0].field.vector!;
+  const similarityOf = (distance: number): number => (metric === 'L2' ? 1 / (1 + distance) : 1 - distance / 2);
+  const byKey = new Map<string, Merged>();
+  budget.hold((byText.length + byVector.length) * MERGED_BYTES);
+  for (const [side, hits] of [byText, byVector].entries())
+    for (const [i, hit] of hits.entries()) {
+      const score = side === 0 ? hit.score : similarityOf(hit.sortKey as number);
+      const merged = byKey.get(hit.key) ?? { hit, combined: 0 };
+      merged[side === 0 ? 'text' : 'vector'] = score;
+      merged.combined +=
+        combination.method === 'RRF' ? 1 / (combination.constant + i + 1) : combination.weights[side] * score;
+      byKey.set(hit.key, merged);
+      if (budget.needsPause(WORK_PER_HIT)) yield NO_LATCH;
+    }
+  const heap = new BestItems<Merged>(
+    byKey.size,
+    (a, b) => compareValues(b.combined, a.combined) || compareValues(a.hit.key, b.hit.key),
+  );
+  for (const merged of byKey.values()) {
+    heap.offer(merged);
+    if (budget.needsPause(WORK_PER_HIT)) yield NO_LATCH;
+  }
+  const worstFirst: Merged[] = [];
+  while (heap.size > 0) {
+    worstFirst.push(heap.takeLast());
+    if (budget.needsPause(WORK_PER_HIT)) yield NO_LATCH;
+  }
+  return worstFirst;
+}
+
+/** Empties `worstFirst`. A row lacks the score of a search that has not found its document. */
+function* rowsOf(call: SearchCall, { aggregation, names }: HybridRequest, worstFirst: Merged[]): Iterable<Row> {
+  const toRow = rowMaker(call, aggregation, []);
+  const scores = new Map<string, keyof typeof names>([[SCORE_PROPERTY, 'combined']]);
+  for (const score of ['text', 'vector', 'combined'] as const)
+    if (names[score] !== undefined) scores.set(names[score], score);
+  for (const [name, source] of aggregation.loads) if (scores.has(source)) scores.set(name, scores.get(source)!);
+  for (let merged = worstFirst.pop(); merged !== undefined; merged = worstFirst.pop()) {
+    const row = toRow(merged.hit);
+    for (const [name, score] of scores) if (merged[score] !== undefined) row.values.set(name, merged[score]);
+    call.budget.spend(row.values.size * WORK_PER_HIT);
+    yield row;
+  }
+}
+
+function* replyRows(call: SearchCall, encoder: RowEncoder, total: number, beganMs: number): Steps {
+  const { reply } = call;
+  reply.map(4);
+  reply.simple('total_results');
+  reply.integer(total);
+  reply.simple('results');
+  reply.array(encoder.rows);
+  for (const page of encoder.finish()) {
+    copyRows(page, encoder.rows, reply);
+    yield NO_LATCH;
+  }
+  reply.simple('warnings');
+  reply.emptyArray();
+  reply.simple('execution_time');
+  reply.double(call.uptimeMs() - beganMs);
+}

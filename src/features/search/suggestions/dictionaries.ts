@@ -1,0 +1,160 @@
+/**
+ * The dictionaries of suggestions of one shard. The shard's latch must be held. A dictionary is the large form of a
+ * sorted set in which all scores are 0, so its members are in the order of their bytes:
+ *
+ *   member   | text in lower case | 0 | text, unless it is the same | 0 | payload | letters, 16 bits | score, Float32 |
+ *
+ * Invariant 1: no text has the byte 0. So the members of the texts with a prefix are neighbours, and each text is found
+ *              by the beginning of its member.
+ * Invariant 2: no score is NaN.
+ */
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { LEX_END, LexRange } from '../../../storage/types/sorted-sets/score-range.ts';
+import { SortedSetIndex } from '../../../storage/types/sorted-sets/sorted-set-index.ts';
+import type { ValueKind } from '../../../storage/types/value-kind.ts';
+import { lowerCase } from '../definitions/schema.ts';
+
+export const TYPE_SUGGESTIONS = 11;
+export const MAX_TEXT_BYTES = 1024;
+export const MAX_PAYLOAD_BYTES = 15 * 2 ** 20;
+const SCORE_BYTES = 4;
+const TAIL_BYTES = 2 + SCORE_BYTES;
+
+export interface Suggestion {
+  /** It is latin1, one character per byte. */
+  readonly text: string;
+  readonly score: number;
+  /** It is empty for none. */
+  readonly payload: Buffer;
+}
+
+/** The ranks from `from` to `to` - 1. */
+export type Ranks = readonly [from: number, to: number];
+
+/** Returns the one object for all dictionaries of this keyspace's shard. */
+export function dictionariesOf(ks: Keyspace): Dictionaries {
+  return ks.values.kind(TYPE_SUGGESTIONS) as Dictionaries;
+}
+
+/** Splits a text into its letters. Each is a byte with the bytes of UTF-8 that continue it. */
+export function lettersOf(text: string): string[] {
+  return text.match(/.[\x80-\xbf]*/gs) ?? [];
+}
+
+function beginningOf(text: string): string {
+  const lower = lowerCase(text);
+  return `${lower}\0${lower === text ? '' : text}\0`;
+}
+
+/** Returns the member of a suggestion whose text keeps invariant 1, in a buffer of its own. */
+export function memberOf({ text, score, payload }: Suggestion): Buffer {
+  const member = Buffer.concat([Buffer.from(beginningOf(text), 'latin1'), payload, Buffer.alloc(TAIL_BYTES)]);
+  member.writeUInt16LE(lettersOf(text).length, member.length - TAIL_BYTES);
+  member.writeFloatLE(score, member.length - SCORE_BYTES);
+  return member;
+}
+
+/** Returns the suggestion of a member. Its payload is a view. */
+export function suggestionOf(member: Buffer): Suggestion {
+  const first = member.indexOf(0);
+  const second = member.indexOf(0, first + 1);
+  const text = member.toString('latin1', first + 1, second) || member.toString('latin1', 0, first);
+  const payload = member.subarray(second + 1, member.length - TAIL_BYTES);
+  return { text, score: member.readFloatLE(member.length - SCORE_BYTES), payload };
+}
+
+/** Names dictionaries by their roots, and suggestions by the entries of their members. */
+export class Dictionaries implements ValueKind {
+  readonly index: SortedSetIndex;
+  private readonly arena: Arena;
+  private readonly range = new LexRange();
+
+  constructor(arena: Arena, hasher: HalfSipHash) {
+    this.arena = arena;
+    this.index = new SortedSetIndex(arena, hasher);
+    this.range.minKind = LEX_END.included;
+  }
+
+  /** Returns the entry of a text, or 0. */
+  find(root: number, text: string): number {
+    const beginning = beginningOf(text);
+    const entry = text.includes('\0') ? 0 : this.entryAt(root, this.countBefore(root, beginning));
+    return entry !== 0 && this.member(entry).toString('latin1', 0, beginning.length) === beginning ? entry : 0;
+  }
+
+  /** Returns the ranks of the members that begin with these bytes. */
+  withPrefix(root: number, prefix: string): Ranks {
+    let end = prefix.length;
+    while (prefix[end - 1] === '\xff') end--;
+    const behind = prefix.slice(0, end - 1) + String.fromCharCode(prefix.charCodeAt(end - 1) + 1);
+    return [this.countBefore(root, prefix), end === 0 ? this.count(root) : this.countBefore(root, behind)];
+  }
+
+  /** Returns the entry at a rank, or 0 behind the last. */
+  entryAt(root: number, rank: number): number {
+    const { tree } = this.index;
+    return tree.seekRank(this.index.treeOf(root), rank) ? tree.entry() : 0;
+  }
+
+  /** Returns the entry behind that of the last `entryAt` or `nextEntry`, or 0. No search may come in between. */
+  nextEntry(): number {
+    const { tree } = this.index;
+    return tree.next() ? tree.entry() : 0;
+  }
+
+  /** Returns a view, which is valid until the next change. */
+  member(entry: number): Buffer {
+    return this.arena.buf[entry >>> SEGMENT_SHIFT].subarray(this.index.memberStart(entry), this.endOf(entry));
+  }
+
+  scoreOf(entry: number): number {
+    return this.arena.view[entry >>> SEGMENT_SHIFT].getFloat32(this.endOf(entry) - SCORE_BYTES, true);
+  }
+
+  letterCount(entry: number): number {
+    return this.arena.view[entry >>> SEGMENT_SHIFT].getUint16(this.endOf(entry) - TAIL_BYTES, true);
+  }
+
+  /** Returns the most bytes that `add` allocates. Root 0 includes the creation of the dictionary. */
+  growthBytes(root: number, member: Buffer): number {
+    return this.index.growthBytes(root, 1, member.length);
+  }
+
+  /** Adds the member of a text that the dictionary does not have. */
+  add(root: number, member: Buffer): void {
+    this.index.insert(root, member, 0, member.length, 0);
+  }
+
+  encodingName(): string {
+    return 'raw';
+  }
+
+  count(root: number): number {
+    return this.index.count(root);
+  }
+
+  freeEffort(root: number): number {
+    return this.count(root);
+  }
+
+  releaseStep(root: number, _encoding: number, budget: number): boolean {
+    return this.index.releaseStep(root, budget);
+  }
+
+  memoryBytes(root: number, _encoding: number, samples: number): number {
+    return this.index.memoryBytes(root, samples);
+  }
+
+  private endOf(entry: number): number {
+    return this.index.memberStart(entry) + this.index.memberBytes(entry);
+  }
+
+  private countBefore(root: number, bytes: string): number {
+    this.range.buf = Buffer.from(bytes, 'latin1');
+    this.range.minEnd = bytes.length;
+    return this.index.countBelowLex(root, this.range);
+  }
+}

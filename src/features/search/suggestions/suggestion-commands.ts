@@ -1,0 +1,199 @@
+/**
+ * FT.SUGADD, FT.SUGDEL, FT.SUGGET and FT.SUGLEN. They name a key and use no index, so they also work in a cluster. The
+ * result of a write depends on nothing but the dictionary and the arguments, so each is its own record.
+ */
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { type CommandSpec, replyingErrors } from '../../../engine/api/command-spec.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import {
+  commandFamily,
+  double,
+  integer,
+  keyArgument,
+  oneKey,
+  option,
+  optionalToken,
+  text,
+} from '../../../engine/api/spec-parts.ts';
+import type { Args } from '../../../resp/args.ts';
+import { parseFloatStrict, parseLong } from '../../../resp/numbers.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { NO_EXPIRY } from '../../../storage/keyspace/entry.ts';
+import { EVENT_CLASS, GENERIC_EVENT, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import { SearchError } from '../search-error.ts';
+import { bestCompletions } from './completions.ts';
+import {
+  dictionariesOf,
+  MAX_PAYLOAD_BYTES,
+  MAX_TEXT_BYTES,
+  memberOf,
+  suggestionOf,
+  TYPE_SUGGESTIONS,
+} from './dictionaries.ts';
+
+declare module '../../../engine/api/spec/spec.ts' {
+  interface FeatureCommandGroups {
+    suggestion: true;
+  }
+}
+
+const EVENT = keyEvents(EVENT_CLASS.module, ['ft.sugadd', 'ft.sugdel'] as const);
+/** The memory for an entry and for the growth of the keyspace's table. */
+const SLACK_BYTES = 1 << 20;
+const DEFAULT_COMPLETIONS = 5;
+/** The budget counts each suggestion as data of this length. */
+const BYTES_PER_SUGGESTION = 32;
+const NO_PAYLOAD = Buffer.alloc(0);
+
+/** Returns the root of an entry that was just looked up, or 0 for entry 0. Throws WRONGTYPE. */
+function rootOf({ ks }: CommandContext, entry: number): number {
+  if (entry !== 0 && ks.typeOf(entry) !== TYPE_SUGGESTIONS) throw new SearchError(ERR.WRONGTYPE);
+  return entry && ks.structure(entry);
+}
+
+/** Returns argument 2, or null if no suggestion can have this text. */
+function textArgument(args: Args): string | null {
+  const given = args.length(2) > MAX_TEXT_BYTES ? null : args.text(2);
+  return given?.includes('\0') === false ? given : null;
+}
+
+function readAddition(args: Args): { score: number; increments: boolean; payload: Buffer | null } {
+  const score = Math.fround(parseFloatStrict(args.buf, args.starts[3], args.ends[3]));
+  if (Number.isNaN(score)) throw new SearchError('ERR invalid score');
+  let increments = false;
+  let payload: Buffer | null = null;
+  for (let arg = 4; arg < args.count; arg++) {
+    if (args.equalsIgnoreCase(arg, 'incr')) increments = true;
+    else if (args.equalsIgnoreCase(arg, 'payload') && ++arg < args.count)
+      payload = args.buf.subarray(args.starts[arg], args.ends[arg]);
+    else throw new SearchError(ERR.SYNTAX);
+  }
+  if (payload !== null && payload.length > MAX_PAYLOAD_BYTES)
+    throw new SearchError(`ERR a payload can have at most ${MAX_PAYLOAD_BYTES} bytes`);
+  return { score, increments, payload };
+}
+
+function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const { score, increments, payload } = readAddition(args);
+  const entry = ctx.findWrite(1);
+  const { ks } = ctx;
+  const dictionaries = dictionariesOf(ks);
+  let root = rootOf(ctx, entry);
+  const given = textArgument(args);
+  // A Redis master drops a long text without an error, and still sends the command.
+  if (given === null && ctx.isRecord) return reply.integer(root && dictionaries.count(root));
+  if (given === null) throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no byte 0`);
+  const old = root && dictionaries.find(root, given);
+  const base = old !== 0 && increments ? suggestionOf(dictionaries.member(old)) : { score: 0, payload: NO_PAYLOAD };
+  if (Number.isNaN(base.score + score)) throw new SearchError('ERR resulting score is not a number (NaN)');
+  const member = memberOf({ text: given, score: base.score + score, payload: payload ?? base.payload });
+  if (!ctx.reserve(dictionaries.growthBytes(root, member) + args.length(1) + SLACK_BYTES))
+    throw new SearchError(ERR.OOM);
+
+  root ||= dictionaries.index.create();
+  if (old !== 0) dictionaries.index.remove(root, old);
+  dictionaries.add(root, member);
+  const { buf, starts, ends } = args;
+  if (entry !== 0) ks.setStructure(ctx.db, entry, root, 0);
+  else ks.createStructure(ctx.db, ctx.hashOf(1), buf, starts[1], ends[1], TYPE_SUGGESTIONS, root, 0, NO_EXPIRY, 0);
+  ctx.signalModified(1, EVENT['ft.sugadd']);
+  reply.integer(dictionaries.count(root));
+}
+
+function ftSugdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const entry = ctx.findWrite(1);
+  const root = rootOf(ctx, entry);
+  const dictionaries = dictionariesOf(ctx.ks);
+  const given = textArgument(args);
+  const old = root === 0 || given === null ? 0 : dictionaries.find(root, given);
+  if (old === 0) return reply.integer(0);
+  dictionaries.index.remove(root, old);
+  ctx.signalModified(1, EVENT['ft.sugdel']);
+  if (dictionaries.count(root) > 0) ctx.ks.setStructure(ctx.db, entry, root, 0);
+  else {
+    ctx.ks.remove(ctx.db, entry);
+    ctx.signalModified(1, GENERIC_EVENT.del, 0);
+  }
+  reply.integer(1);
+}
+
+function readOptions(args: Args): { isFuzzy: boolean; withScores: boolean; withPayloads: boolean; max: number } {
+  const options = { isFuzzy: false, withScores: false, withPayloads: false, max: DEFAULT_COMPLETIONS };
+  for (let arg = 3; arg < args.count; arg++) {
+    if (args.equalsIgnoreCase(arg, 'fuzzy')) options.isFuzzy = true;
+    else if (args.equalsIgnoreCase(arg, 'withscores')) options.withScores = true;
+    else if (args.equalsIgnoreCase(arg, 'withpayloads')) options.withPayloads = true;
+    else if (args.equalsIgnoreCase(arg, 'max') && ++arg < args.count)
+      options.max = parseLong(args.buf, args.starts[arg], args.ends[arg]);
+    else throw new SearchError(ERR.SYNTAX);
+    if (!(options.max >= 1)) throw new SearchError('ERR MAX must be a positive integer');
+  }
+  return options;
+}
+
+function ftSugget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const { isFuzzy, withScores, withPayloads, max } = readOptions(args);
+  const root = rootOf(ctx, ctx.findRead(1));
+  const prefix = textArgument(args);
+  if (root === 0 || prefix === null) return reply.emptyArray();
+  const dictionaries = dictionariesOf(ctx.ks);
+  ctx.budget.allowFor(ctx.hashOf(1), dictionaries.count(root) * BYTES_PER_SUGGESTION);
+  const completions = bestCompletions(dictionaries, root, { prefix, isFuzzy, max }, ctx.budget);
+  reply.array(completions.length * (1 + +withScores + +withPayloads));
+  for (const { entry, score } of completions) {
+    const { text: found, payload } = suggestionOf(dictionaries.member(entry));
+    reply.bulkText(found);
+    if (withScores) reply.double(score);
+    if (withPayloads && payload.length === 0) reply.null();
+    else if (withPayloads) reply.bulk(payload, 0, payload.length);
+  }
+}
+
+function ftSuglen(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const root = rootOf(ctx, ctx.findRead(1));
+  reply.integer(root && dictionariesOf(ctx.ks).count(root));
+}
+
+const family = commandFamily('suggestion', 'search');
+const WRITTEN = [oneKey(1, 'RW', 'access', 'update')];
+const READ = [oneKey(1, 'RO', 'access')];
+const LOOK_UP = 'O(log N) for N suggestions';
+
+export const SUGGESTION_COMMANDS: readonly CommandSpec[] = [
+  family('ft.sugadd', '1.0.0', -4, ['write', 'denyoom', 'module'], WRITTEN, {
+    summary: 'Adds a suggestion to a dictionary or changes its score, and returns the number of suggestions.',
+    complexity: LOOK_UP,
+    arguments: [
+      keyArgument(),
+      text('string'),
+      double('score'),
+      optionalToken('INCR'),
+      option('PAYLOAD', text('payload')),
+    ],
+    run: replyingErrors(ftSugadd),
+  }),
+  family('ft.sugdel', '1.0.0', 3, ['write', 'module'], WRITTEN, {
+    summary: 'Removes a suggestion from a dictionary.',
+    complexity: LOOK_UP,
+    arguments: [keyArgument(), text('string')],
+    freesOnly: true,
+    run: replyingErrors(ftSugdel),
+  }),
+  family('ft.sugget', '1.0.0', -3, ['readonly', 'module'], READ, {
+    summary: 'Returns the best suggestions that begin with a prefix.',
+    complexity: 'O(M + log N) for M of N suggestions with the prefix',
+    arguments: [
+      keyArgument(),
+      text('prefix'),
+      ...['FUZZY', 'WITHSCORES', 'WITHPAYLOADS'].map((word) => optionalToken(word)),
+      option('MAX', integer('count')),
+    ],
+    run: replyingErrors(ftSugget),
+  }),
+  family('ft.suglen', '1.0.0', 2, ['readonly', 'module'], READ, {
+    summary: 'Returns the number of suggestions in a dictionary.',
+    complexity: 'O(1)',
+    arguments: [keyArgument()],
+    run: replyingErrors(ftSuglen),
+  }),
+];
