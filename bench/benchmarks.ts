@@ -36,7 +36,10 @@ const BENCHMARKS: NamedRuns = {
   'hit-ratio': ['how good eviction is', 'node bench/server/hit-ratio.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
   search: ['indexes, queries and the pauses that they cause, each with its goal', 'node bench/features/search.ts'],
-  'vector-sets': ['inserts, queries and memory beside Redis 8.8', 'node bench/features/vector-sets.ts'],
+  'vector-sets': [
+    'the build of a graph, recall against queries a second, and memory, beside Redis 8.8',
+    'node bench/features/vector-sets.ts',
+  ],
   command: ['nanoseconds per command, without sockets', 'node bench/micro/micro-command.ts'],
   'failover-demo': ['shows a failover, and measures nothing', 'node bench/features/failover-demo.ts'],
 };

@@ -51,6 +51,7 @@ export const CTL_FREE_PAGES = 2;
 export const CTL_FREE_SLOTS = 3;
 export const CTL_SURE_PAGES = 4;
 export const CTL_CAPTURE = 5;
+export const CTL_ANCHOR = 6;
 export const CTL_ORPHANS = 7;
 export const CTL_BITMAP = 8;
 export const BITMAP_WORDS = 5;
@@ -84,6 +85,7 @@ export const CONTROL_FIELDS: readonly LayoutField[] = [
     name: 'capture',
     text: 'number of active captures of old bytes (capture.ts); 0 = willChange costs nothing',
   },
+  { at: CTL_ANCHOR, name: 'anchor', text: 'a handle for structures that must be found without a key, 0 = none' },
   { at: CTL_ORPHANS, name: 'orphans', text: 'first page of the first orphan (pinned-blocks.ts), 0 = none' },
   { at: CTL_BITMAP, name: 'bin bitmap', text: 'one bit per bin that has a free run, 5 words' },
   { at: CTL_BIN_HEAD, name: 'bin heads', text: 'per bin: first page of its first free run, 0 = none' },

@@ -27,6 +27,7 @@ import {
   CONTROL_BYTES,
   CONTROL_F64_BYTE,
   CONTROL_WORDS,
+  CTL_ANCHOR,
   CTL_CAPTURE,
   CTL_ORPHANS,
   CTL_OWNER,
@@ -418,6 +419,19 @@ export class Arena {
 
   capturing(): boolean {
     return this.ctl[CTL_CAPTURE] !== 0;
+  }
+
+  /**
+   * A handle, or 0, from which background work finds its structures. An undo restores it. Without the latch it only
+   * tells whether there are any.
+   */
+  get anchor(): number {
+    return this.ctl[CTL_ANCHOR];
+  }
+
+  set anchor(handle: number) {
+    this.mustBeWritable();
+    this.ctl[CTL_ANCHOR] = handle;
   }
 
   liveBytes(): number {

@@ -47,6 +47,7 @@ export class UndoLog implements CaptureSink {
   private readonly arena: Arena;
   private sinkBefore: CaptureSink | null = null;
   private snapshot: CaptureSink | null = null;
+  private anchor = 0;
   private count = 0;
   private handles!: Int32Array;
   private states!: Uint8Array;
@@ -70,6 +71,7 @@ export class UndoLog implements CaptureSink {
   /** Starts recording, so that changes from now on can be undone. */
   begin(): void {
     const { arena } = this;
+    this.anchor = arena.anchor;
     this.sinkBefore = arena.captureSink;
     this.snapshot = arena.capturing() ? arena.captureSink : null;
     arena.captureSink = this;
@@ -96,6 +98,7 @@ export class UndoLog implements CaptureSink {
     for (let note = 0; note < count; note++) {
       if ((states[note] & LINE) !== 0) this.putBack(note, this.lineOffsets[note], this.lineLengths[note]);
     }
+    this.arena.anchor = this.anchor;
     this.releaseAll(FRESH);
     this.reset();
   }

@@ -29,6 +29,8 @@ const SETS = [
 type TestSet = (typeof SETS)[number];
 
 const GRAPH_FACTS = /^(max-level|vset-uid|hnsw-max-node-uid)$/;
+/** Redis's VINFO lacks these. */
+const OWN_FACTS = /^hnsw-(linked|backlog)$/;
 const OPERANDS = `.n .n .n .s .t .list .none .text 0 1 2 -1 2.5 1e1 "a" 'ab' "2" "" null [1,2,"a"] []`.split(' ');
 const OPERATORS = '+ - * / % ** == == != < <= > >= and && or || in in'.split(' ');
 
@@ -102,7 +104,9 @@ function flat(reply: Reply): unknown[] {
   if (reply instanceof ReplyError) return [reply.message.replace(/near:.*/, '')];
   if (reply instanceof Map) return ['map', ...flat([...reply].flat())];
   if (!Array.isArray(reply)) return [reply];
-  return ['[', ...reply.flatMap((one, i) => (GRAPH_FACTS.test(String(reply[i - 1])) ? [] : flat(one))), ']'];
+  const isLeftOut = (i: number): boolean =>
+    GRAPH_FACTS.test(String(reply[i - 1])) || [i - 1, i].some((at) => OWN_FACTS.test(String(reply[at])));
+  return ['[', ...reply.flatMap((one, i) => (isLeftOut(i) ? [] : flat(one))), ']'];
 }
 
 function expectAlike(ours: Reply, theirs: Reply, tolerance: number, command: Command): void {

@@ -146,6 +146,8 @@ export class CommandContext implements RecordingOperation {
   build: PayloadBuild | null = null;
   /** What the running command's steps have returned, if they ran beforehand (CommandSpec.steps). */
   stepsResult: unknown = undefined;
+  /** During a step under a shared latch it tells whether another thread wants to hold that latch. */
+  isLatchSought: (() => boolean) | null = null;
   /** The shared words of the process, indexed by PROCESS. It is null only in tests. */
   process: Int32Array | null = null;
   /** It is null on a server that has all its data alone, and in a context that applies records. */

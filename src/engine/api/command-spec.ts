@@ -31,6 +31,8 @@ export interface CommandSpec extends CommandFacts {
    * (`ctx.hashes`, `ctx.shardOfArg`).
    */
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
+  /** The steps and `run` only read the one key, so they may share its latch with other reads. */
+  sharesSteps?: boolean;
   run?: DataHandler;
   /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.readView). */
   runInView?: DataHandler;

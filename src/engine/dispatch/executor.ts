@@ -189,7 +189,8 @@ export class Executor {
     priority: boolean,
   ): Verdict {
     const { latching } = this;
-    if (command.readsOnlyKeys && this.sharedReads.isAllowed && !priority && latching.shareIfFree()) {
+    const onlyReads = command.readsOnlyKeys || command.spec.sharesSteps === true;
+    if (onlyReads && this.sharedReads.isAllowed && !priority && latching.shareIfFree()) {
       const verdict = this.sharedReads.runHeld(command, args, reply, db, noTouch);
       if (verdict !== RUN) return verdict;
     } else if (command.isWrite) {

@@ -55,7 +55,15 @@ const SCORER = option('SCORER', text('scorer'));
 const TIMEOUT = option('TIMEOUT', integer('milliseconds'));
 const PARAMS = optional(counted('PARAMS', block('parameter', text('name'), text('value'))));
 
-const QUERY_OPTIONS = [optionalToken('VERBATIM'), optionalToken('NOSTOPWORDS'), LANGUAGE, SCORER, TIMEOUT, PARAMS, option('DIALECT', integer('dialect'))];
+const QUERY_OPTIONS = [
+  optionalToken('VERBATIM'),
+  optionalToken('NOSTOPWORDS'),
+  LANGUAGE,
+  SCORER,
+  TIMEOUT,
+  PARAMS,
+  option('DIALECT', integer('dialect')),
+];
 
 const MARKED_FIELDS = list('FIELDS', 'marked');
 const SUMMARY = [

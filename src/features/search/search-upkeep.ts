@@ -5,6 +5,7 @@ import { tryInternalCommand } from '../../server/worker/internal-commands.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { graphUpkeep } from '../vectors/graph-upkeep.ts';
 import { CURSOR_SHARD, freeEndedCursors } from './aggregate/cursors.ts';
 import { catalogOf } from './definitions/catalog.ts';
 import { indexesOf } from './index/shard-indexes.ts';
@@ -22,11 +23,14 @@ export function searchPart(worker: WorkerThread): WorkerPart {
   const upkeep = new Upkeep(worker);
   worker.evictor.indexSome = () => upkeep.indexSome();
   worker.server.features.search = { indexCount: () => catalogOf(worker.scripting.store).entries.size };
+  const graphs = graphUpkeep(worker, 'indexes', (ks) => ks.index!.arena);
   return {
+    ...graphs,
     tasks: [
       { name: 'index changed keys, and free dropped indexes', everyMs: CHECK_MS, run: () => upkeep.run() },
       { name: 'drop temporary indexes that are not used', everyMs: 1000, run: () => upkeep.dropUnused() },
       { name: 'free cursors that have ended', everyMs: 500, run: () => sweepCursors(worker) },
+      ...graphs.tasks!,
     ],
   };
 }

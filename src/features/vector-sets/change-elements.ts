@@ -21,8 +21,8 @@ import {
   viewOf,
   wrongArity,
 } from './set-access.ts';
-import { encode, LINKS, project, type Quantization, type Shape } from './stored-vector.ts';
-import { MAX_TEXT_BYTES, TYPE_VECTOR_SET, vectorSetsOf } from './vector-sets.ts';
+import { encode, LINKS, project, type Quantization, type Shape, USUAL_EFFORT } from './stored-vector.ts';
+import { MAX_TEXT_BYTES, ROOT, TYPE_VECTOR_SET, vectorSetsOf } from './vector-sets.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['vadd', 'vrem', 'vsetattr']);
 /** The memory for an entry and for the growth of the keyspace's table. */
@@ -34,6 +34,7 @@ interface Addition {
   readonly vector: Float64Array;
   readonly name: Buffer;
   readonly attributes: Buffer | null;
+  readonly effort: number;
 }
 
 function textArgument(args: Args, arg: number): Buffer {
@@ -50,6 +51,7 @@ function readAddition(ctx: CommandContext, args: Args): Addition {
   let quantization: Quantization = 'int8';
   let links: number = LINKS.usual;
   let attributes: Buffer | null = null;
+  let effort: number = USUAL_EFFORT.link;
   for (let arg = next + 1; arg < args.count; arg++) {
     const takes = (word: string): boolean => arg + 1 < args.count && args.equalsIgnoreCase(arg, word);
     if (args.equalsIgnoreCase(arg, 'noquant')) quantization = 'f32';
@@ -57,13 +59,13 @@ function readAddition(ctx: CommandContext, args: Args): Addition {
     else if (args.equalsIgnoreCase(arg, 'bin')) quantization = 'bin';
     else if (takes('m')) links = integerIn(args, ++arg, LINKS.min, LINKS.max, 'ERR invalid M');
     else if (takes('setattr')) attributes = textArgument(args, ++arg);
-    // EF and CAS say how Redis searches for the element's place in its graph.
-    else if (takes('ef')) integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
+    else if (takes('ef')) effort = integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
+    // CAS asks Redis to look for the element's neighbours in the background, which always happens here.
     else if (!args.equalsIgnoreCase(arg, 'cas')) throw new VectorSetError('ERR invalid option after element');
   }
   const inputDimensions = reduced === 0 ? 0 : vector.length;
   const shape = { dimensions: reduced || vector.length, inputDimensions, quantization, links };
-  return { shape, vector, name: textArgument(args, next), attributes };
+  return { shape, vector, name: textArgument(args, next), attributes, effort };
 }
 
 function checkShape(
@@ -96,6 +98,7 @@ export function vadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!ctx.reserve(growth + args.length(1) + SLACK_BYTES)) throw new VectorSetError(ERR.OOM);
 
   const root = set?.root ?? sets.create(shape);
+  sets.rows.setEffort(sets.word(root, ROOT.rows), addition.effort);
   const old = sets.find(root, name);
   if (old !== 0) sets.setVector(root, old, stored);
   const element = old || sets.add(root, name, stored);

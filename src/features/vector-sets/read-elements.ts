@@ -70,16 +70,19 @@ export function vinfo(ctx: CommandContext, _args: Args, reply: ReplyWriter): voi
   if (set === null) return reply.nullArray();
   const { sets, root } = set;
   const shape = sets.shape(root);
-  // The three zeros describe Redis's graph. Clients expect their names.
+  const graph = sets.graph(root);
+  // The two zeros are numbers that Redis gives to its sets and nodes. Clients expect their names.
   const numbers = Object.entries({
     'hnsw-m': shape.links,
     'vector-dim': shape.dimensions,
     'projection-input-dim': shape.inputDimensions,
     size: sets.count(root),
-    'max-level': 0,
+    'max-level': Math.max(0, graph?.topLayer() ?? 0),
     'attributes-count': sets.word(root, ROOT.attributes),
     'vset-uid': 0,
     'hnsw-max-node-uid': 0,
+    'hnsw-linked': graph?.linked ?? 0,
+    'hnsw-backlog': graph?.backlog ?? 0,
   });
   reply.map(1 + numbers.length);
   reply.simple('quant-type');

@@ -4,6 +4,9 @@ import type { Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { levelOf, rowOfLink } from '../vectors/graph-layout.ts';
+import type { OpenGraph } from '../vectors/open-graph.ts';
+import { EXACT } from '../vectors/vector-search.ts';
 import { Filter, MAX_FILTER_BYTES } from './filter.ts';
 import { finishedSearch, searchSteps } from './search-steps.ts';
 import {
@@ -13,12 +16,14 @@ import {
   integerIn,
   MAX_EFFORT,
   type OpenSet,
+  openSet,
   VectorSetError,
   vectorArgument,
   wrongArity,
 } from './set-access.ts';
-import type { SearchRequest, SimilaritySearch } from './similarity-search.ts';
-import { embedding, encode, project, type Shape } from './stored-vector.ts';
+import { distanceTo, type SearchRequest, type SimilaritySearch } from './similarity-search.ts';
+import { decode, embedding, encode, project, type Shape, USUAL_EFFORT } from './stored-vector.ts';
+import { ELEMENT } from './vector-sets.ts';
 
 const USUAL_COUNT = 10;
 const ANY = Number.POSITIVE_INFINITY;
@@ -54,11 +59,13 @@ function readVsim(ctx: CommandContext, set: OpenSet): SearchRequest {
   const { vector, next } = queryArgument(ctx, set, shape);
   const request = {
     count: USUAL_COUNT,
+    effort: USUAL_EFFORT.search as number,
     maxDistance: ANY,
     filter: null as Filter | null,
     withScores: false,
     withAttributes: false,
   };
+  let isExact = false;
   for (let arg = next; arg < args.count; arg++) {
     const is = (word: string): boolean => args.equalsIgnoreCase(arg, word);
     const takes = (word: string): boolean => arg + 1 < args.count && is(word);
@@ -67,12 +74,13 @@ function readVsim(ctx: CommandContext, set: OpenSet): SearchRequest {
     else if (takes('count')) request.count = integerIn(args, ++arg, 1, ANY, 'ERR invalid COUNT');
     else if (takes('filter')) request.filter = filterArgument(ctx, ++arg);
     else if (takes('epsilon')) request.maxDistance = 2 * epsilonArgument(args, ++arg);
-    // The other options say how hard Redis tries to come near the result that is always found here.
-    else if (takes('ef')) integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
+    else if (takes('ef')) request.effort = integerIn(args, ++arg, 1, MAX_EFFORT, 'ERR invalid EF');
+    else if (is('truth')) isExact = true;
+    // FILTER-EF says when Redis gives up with too few results, which never happens here.
     else if (takes('filter-ef')) integerIn(args, ++arg, 1, ANY, 'ERR invalid FILTER-EF');
-    else if (!is('truth') && !is('nothread')) throw new VectorSetError('ERR syntax error in VSIM command');
+    else if (!is('nothread')) throw new VectorSetError('ERR syntax error in VSIM command');
   }
-  return { ...request, stored: encode(shape, vector) };
+  return { ...request, effort: isExact ? EXACT : request.effort, stored: encode(shape, vector) };
 }
 
 function epsilonArgument(args: Args, arg: number): number {
@@ -86,7 +94,7 @@ function replyHits({ hits, request: { withScores, withAttributes } }: Similarity
   if (arePairs && reply.resp === 2) reply.array(3 * hits.length);
   else if (withScores || withAttributes) reply.map(hits.length);
   else reply.array(hits.length);
-  for (const { name, distance, attributes } of hits.reverse()) {
+  for (const { name, distance, attributes } of hits.toReversed()) {
     reply.bulkText(name);
     if (arePairs && reply.resp === 3) reply.array(2);
     if (withScores) reply.double(1 - distance / 2);
@@ -105,17 +113,24 @@ function replyNoHits(args: Args, reply: ReplyWriter): void {
 }
 
 export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const search = finishedSearch(ctx, readVsim);
-  if (search === null) replyNoHits(args, reply);
-  else replyHits(search, reply);
+  const set = openSet(ctx, ctx.findRead(1));
+  if (set === null) replyNoHits(args, reply);
+  else replyHits(finishedSearch(ctx, set, readVsim), reply);
 }
 
-function readVlinks({ args }: CommandContext, set: OpenSet): SearchRequest | null {
+/** Returns the graph of a set if the element has its links there, or null. */
+function graphWith({ sets, root }: OpenSet, element: number): OpenGraph | null {
+  const graph = sets.graph(root);
+  return graph?.isLinked(sets.word(element, ELEMENT.row)) === true ? graph : null;
+}
+
+/** Returns the search for the nearest neighbours of an element that exists. */
+function readNeighbours({ args }: CommandContext, set: OpenSet): SearchRequest {
   const element = findElement(set, args, 2);
-  if (element === 0) return null;
   return {
     stored: set.sets.stored(set.root, element),
     count: set.sets.shape(set.root).links,
+    effort: EXACT,
     maxDistance: ANY,
     filter: null,
     withScores: args.count > 3,
@@ -124,13 +139,47 @@ function readVlinks({ args }: CommandContext, set: OpenSet): SearchRequest | nul
   };
 }
 
-export const vlinksSteps = (ctx: CommandContext): Steps<unknown> => searchSteps(ctx, readVlinks);
+export const vlinksSteps = (ctx: CommandContext): Steps<unknown> =>
+  searchSteps(ctx, (_, set) => {
+    const element = findElement(set, ctx.args, 2);
+    return element === 0 || graphWith(set, element) !== null ? null : readNeighbours(ctx, set);
+  });
 
-/** There is no graph, so the reply has one layer with the true nearest neighbours. */
+/** Replies with the links of each layer, the highest first. */
+function replyLinks(
+  { sets, root }: OpenSet,
+  graph: OpenGraph,
+  element: number,
+  withScores: boolean,
+  reply: ReplyWriter,
+): void {
+  const shape = sets.shape(root);
+  const row = sets.word(element, ELEMENT.row);
+  const own = new Float64Array(shape.dimensions);
+  decode(shape, sets.stored(root, element), 0, own);
+  reply.array(levelOf(row) + 1);
+  for (let layer = levelOf(row); layer >= 0; layer--) {
+    // Two threads can add the same link at once.
+    const links = new Set(graph.linksOf(row, layer));
+    if (withScores) reply.map(links.size);
+    else reply.array(links.size);
+    for (const link of links) {
+      const other = sets.elementOfRow(root, rowOfLink(link));
+      sets.replyName(root, other, reply);
+      if (withScores) reply.double(1 - distanceTo(own, shape, sets.stored(root, other)) / 2);
+    }
+  }
+}
+
+/** An element without links is found by scans, so its one layer has its true nearest neighbours. */
 export function vlinks(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, 'withscores'))) throw wrongArity('VLINKS');
-  const search = finishedSearch(ctx, readVlinks);
-  if (search === null) return reply.null();
+  const set = openSet(ctx, ctx.findRead(1));
+  const element = findElement(set, args, 2);
+  if (set === null || element === 0) return reply.null();
+  const graph = graphWith(set, element);
+  if (graph !== null) return replyLinks(set, graph, element, args.count > 3, reply);
+  const search = finishedSearch(ctx, set, readNeighbours);
   reply.array(1);
   replyHits(search, reply);
 }

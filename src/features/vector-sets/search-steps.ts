@@ -6,6 +6,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { inOnePiece, NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
+import { Pace } from '../vectors/pace.ts';
 import { type OpenSet, openSet } from './set-access.ts';
 import { type SearchRequest, SimilaritySearch } from './similarity-search.ts';
 import { ROOT, TYPE_VECTOR_SET } from './vector-sets.ts';
@@ -59,7 +60,15 @@ function* searchSet(
     const request = readRequest(ctx, first);
     if (request === null) return { identity, changes, found: null };
     const search = new SimilaritySearch(first, request, ctx.budget);
-    for (let set: OpenSet | null = first; !search.scanStep(set, STEP_MICROS); ) {
+    // A step gives way to a thread that wants the latch. The next one does not, so that writes cannot starve it.
+    let hasGivenWay = false;
+    const givesWay = (): boolean => (hasGivenWay ||= ctx.isLatchSought?.() === true);
+    const nextPace = (): Pace => {
+      const pace = new Pace(STEP_MICROS, hasGivenWay ? null : givesWay);
+      hasGivenWay = false;
+      return pace;
+    };
+    for (let set: OpenSet | null = first; !search.searchStep(set, nextPace()); ) {
       yield ctx.shardOfArg[1];
       set = lookUp();
       if (set === null || identityOf(set) !== identity) return null;
@@ -91,19 +100,20 @@ export function* searchSteps(ctx: CommandContext, readRequest: RequestReader): S
 /** Returns the result of the command's steps, unless there is none or it is out of date. */
 function usableOutcome(ctx: CommandContext, set: OpenSet): Outcome | null {
   const outcome = ctx.stepsResult as Outcome | null | undefined;
-  if (outcome?.identity !== identityOf(set)) return null;
+  if (outcome?.identity !== identityOf(set) || outcome.found === null) return null;
   // A client with CLIENT TRACKING keeps the reply until the next change, so the reply must show all earlier ones.
   return outcome.changes === changesOf(set) || ctx.session!.tracking === null ? outcome : null;
 }
 
 /**
- * Returns the complete search of the running command, or null if there is no set or nothing to search for. Without a
- * result of the steps, as in transactions, scripts and snapshots of connections, it searches now. Throws a
- * CommandError.
+ * Returns the complete search of the running command in the set of its key. Without a result of the steps, as in
+ * transactions, scripts and snapshots of connections, it searches now. Throws a CommandError.
  */
-export function finishedSearch(ctx: CommandContext, readRequest: RequestReader): SimilaritySearch | null {
-  const set = openSet(ctx, ctx.findRead(1));
-  if (set === null) return null;
+export function finishedSearch(
+  ctx: CommandContext,
+  set: OpenSet,
+  readRequest: (ctx: CommandContext, set: OpenSet) => SearchRequest,
+): SimilaritySearch {
   const { found } =
     usableOutcome(ctx, set) ??
     inOnePiece(
@@ -111,5 +121,5 @@ export function finishedSearch(ctx: CommandContext, readRequest: RequestReader):
       searchSet(ctx, set, () => set, readRequest),
     )!;
   if (found instanceof CommandError) throw found;
-  return found;
+  return found!;
 }

@@ -6,7 +6,8 @@
 import type { Budget } from '../../engine/api/budget.ts';
 import { product } from '../vectors/distances.ts';
 import { Nearest } from '../vectors/nearest.ts';
-import { SCAN_END, type ScanVisitor, VectorScan } from '../vectors/vector-scan.ts';
+import type { Pace } from '../vectors/pace.ts';
+import { type SearchVisitor, VectorSearch } from '../vectors/vector-search.ts';
 import type { Filter } from './filter.ts';
 import type { OpenSet } from './set-access.ts';
 import { decode, type Shape, scratchVector } from './stored-vector.ts';
@@ -27,6 +28,8 @@ export interface SearchRequest {
    */
   readonly stored: Buffer;
   readonly count: number;
+  /** EF, or EXACT. */
+  readonly effort: number;
   /** The greatest distance, which is twice what a score lacks to 1. */
   readonly maxDistance: number;
   readonly filter: Filter | null;
@@ -45,21 +48,30 @@ export interface Similar {
 
 const bytesOf = ({ name, attributes }: Similar): number => HIT_BYTES + name.length + (attributes?.length ?? 0);
 
-/** Call `scanStep` under the latch until it is done, then `sortStep`. The heap of the hits is held in `budget`. */
-export class SimilaritySearch implements ScanVisitor {
+/**
+ * Returns the distance of a stored vector from a decoded one. It is a float32, as in Redis, so the order of the sums
+ * does not decide between equal vectors.
+ */
+export function distanceTo(query: Float64Array, shape: Shape, stored: Buffer): number {
+  const unit = scratchVector(query.length);
+  decode(shape, stored, 0, unit);
+  return Math.min(MAX_DISTANCE, Math.max(0, Math.fround(1 - Math.fround(product(query, unit)))));
+}
+
+/** Call `searchStep` under the latch until it is done, then `sortStep`. The heap of the hits is held in `budget`. */
+export class SimilaritySearch implements SearchVisitor {
   readonly request: SearchRequest;
   /** The result, the farthest first. */
   readonly hits: Similar[] = [];
   private readonly shape: Shape;
   private readonly budget: Budget;
   private readonly query: Float64Array;
-  private readonly scan: VectorScan;
+  private readonly search: VectorSearch;
   private readonly best: Nearest<Similar>;
   /** The names in `best`. An element that is removed and added again can be met in a second row. */
   private readonly names = new Set<string>();
   /** The set as it is in the running step. */
   private set: OpenSet;
-  private row = 0;
 
   constructor(set: OpenSet, request: SearchRequest, budget: Budget) {
     this.set = set;
@@ -68,21 +80,19 @@ export class SimilaritySearch implements ScanVisitor {
     this.shape = set.sets.shape(set.root);
     this.query = new Float64Array(this.shape.dimensions);
     decode(this.shape, request.stored, 0, this.query);
-    this.scan = new VectorScan('IP', this.query);
+    this.search = new VectorSearch('IP', this.query, { effort: request.effort, budget });
     this.best = new Nearest(request.count, (a, b) => (a.name < b.name ? -1 : 1), request.maxDistance);
   }
 
-  /**
-   * Scans for about `micros` microseconds. Returns true after the last row. Throws a CommandError if the hits or the
-   * filter pass a limit.
-   */
-  scanStep(set: OpenSet, micros: number): boolean {
+  /** Returns true after the last step. Throws a CommandError if the hits or the filter pass a limit. */
+  searchStep(set: OpenSet, pace: Pace): boolean {
     this.set = set;
-    this.row = this.scan.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), this.row, micros, this);
-    return this.row === SCAN_END;
+    return this.search.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), pace, this);
   }
 
-  /** Sorts for about `micros` microseconds after the scan, and needs no latch. Returns true when `hits` is complete. */
+  /**
+   * Sorts for about `micros` microseconds after the search, and needs no latch. Returns true when `hits` is complete.
+   */
   sortStep(micros: number): boolean {
     for (let left = micros / MICROS_PER_SORTED_HIT; left > 0 && this.best.size > 0; left--)
       this.hits.push(this.best.takeFarthest() as Similar);
@@ -105,18 +115,11 @@ export class SimilaritySearch implements ScanVisitor {
     const isWanted = filter === null || filter.matches(attributes as string);
     const nanos = filter === null ? (attributes?.length ?? 0) : NANOS.filter + filter.work;
     if (!isWanted) return nanos;
-    const distance = this.distanceOf(sets.stored(root, element));
+    const distance = distanceTo(this.query, this.shape, sets.stored(root, element));
     if (distance > this.best.limit) return nanos;
     const name = sets.name(root, element).toString('latin1');
     if (name !== without) this.keep({ name, distance, attributes: withAttributes ? attributes : null });
     return nanos + NANOS.hit + name.length;
-  }
-
-  /** Returns a float32, like Redis. So the order of the sums does not decide between equal vectors. */
-  private distanceOf(stored: Buffer): number {
-    const unit = scratchVector(this.query.length);
-    decode(this.shape, stored, 0, unit);
-    return Math.min(MAX_DISTANCE, Math.max(0, Math.fround(1 - Math.fround(product(this.query, unit)))));
   }
 
   private keep(hit: Similar): void {

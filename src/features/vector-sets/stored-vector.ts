@@ -24,11 +24,13 @@ export interface Shape {
   /** The dimensions before REDUCE, or 0 if the set has no projection. */
   readonly inputDimensions: number;
   readonly quantization: Quantization;
-  /** The option M, which here is only the number of neighbours that VLINKS shows. */
+  /** The option M: the links of an element in each layer of the graph, and twice as many in the lowest. */
   readonly links: number;
 }
 
 export const LINKS = { min: 4, usual: 16, max: 4096 } as const;
+/** The option EF of VADD and of VSIM, if it is not given. */
+export const USUAL_EFFORT = { link: 200, search: 100 } as const;
 
 /** Returns the length of a stored vector, including the original length and the range before its numbers. */
 export function storedBytes({ dimensions, quantization }: Shape): number {
@@ -71,9 +73,14 @@ export function decode({ quantization }: Shape, buf: Buffer, at: number, unit: F
     for (let i = 0; i < unit.length; i++) unit[i] = (((buf[start + (i >> 3)] >> (i & 7)) & 1) * 2 - 1) * size;
     return true;
   }
-  const step = buf.readFloatLE(at + RANGE_AT) / MAX_CODE;
+  const step = stepOf(buf, at);
   for (let i = 0; i < unit.length; i++) unit[i] = ((buf[start + i] << 24) >> 24) * step;
   return Number.isFinite(step);
+}
+
+/** Returns what 1 stands for among the int8 of the stored form at buf[at]. */
+export function stepOf(buf: Buffer, at: number): number {
+  return buf.readFloatLE(at + RANGE_AT) / MAX_CODE;
 }
 
 /** Returns what is left of the original vector: the reply of VEMB. */

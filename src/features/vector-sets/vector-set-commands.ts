@@ -37,7 +37,6 @@ const VECTOR_FORMS: CommandDocArgument[] = [
 ];
 const EFFORT = option('EF', integer('ef'));
 const LOOK_UP = 'O(log N) for N elements';
-const SCAN = 'O(N * D) for N elements of D dimensions';
 
 type Details = Pick<CommandSpec, 'summary' | 'complexity'> & Partial<CommandSpec>;
 
@@ -100,14 +99,16 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
   }),
   command('vsim', -4, ['readonly'], vsim, VSIM_ARGUMENTS, {
     summary: 'Returns the elements that are most similar to a vector or to an element.',
-    complexity: SCAN,
+    complexity: 'O(D * log N) for N elements of D dimensions; O(D * N) with TRUTH or a narrow filter',
     steps: vsimSteps,
+    sharesSteps: true,
     runsOnClientThread: true,
   }),
   command('vlinks', -3, ['readonly'], vlinks, [ELEMENT, optionalToken('WITHSCORES')], {
-    summary: 'Returns the nearest neighbours of an element, as the only layer of a graph.',
-    complexity: SCAN,
+    summary: 'Returns the neighbours of an element in each layer of the graph.',
+    complexity: 'O(M) for M links; O(D * N) for one of N elements of D dimensions that is not in the graph',
     steps: vlinksSteps,
+    sharesSteps: true,
     runsOnClientThread: true,
   }),
   command('vcard', 2, ['readonly', 'fast'], vcard, [], {

@@ -1,7 +1,7 @@
 /**
  * Vector sets as a DataType. Redis's format holds its graph and is not published, so in files and payloads a set is the
- * value of a module with a name of Skein's own. The rounded rows are made again when it is read. redis-sets.ts reads
- * the format of Redis.
+ * value of a module with a name of Skein's own. The rows are made again when it is read, and later the graph.
+ * redis-sets.ts reads the format of Redis.
  *
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |
@@ -17,8 +17,9 @@ import { mixInto } from '../../storage/keyspace/value-digest.ts';
 import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { MAX_DIMENSIONS } from '../vectors/distances.ts';
+import { openCodes } from '../vectors/vector-rows.ts';
 import { REDIS_SET_ID, readRedisSet } from './redis-sets.ts';
-import { decode, LINKS, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+import { decode, LINKS, NUMBERS_AT, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
 import {
   ATTRIBUTES_HEADER_BYTES,
   ELEMENT,
@@ -52,16 +53,22 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   const view = blocks.another();
   const names = new TreeWalk(blocks.another());
   let vectorBytes = 0;
+  /** The table of rows, and how many bytes of a stored vector are there. */
+  let rows = 0;
+  let codeBytes = 0;
   const word = (block: number, index: number): number => {
     view.open(block);
     return view.i32[(view.byte >> 2) + index];
   };
-  /** Writes bytes of the open block. Vectors do not compress, so nothing is tried. */
-  const writeBytes = (offset: number, bytes: number): number => {
+  /**
+   * Writes bytes of the open block, as a string that `moreBytes` will complete. Vectors do not compress, so nothing is
+   * tried.
+   */
+  const writeBytes = (offset: number, bytes: number, moreBytes = 0): number => {
     out.length(MODULE_PART.string);
-    out.length(bytes);
+    out.length(bytes + moreBytes);
     out.raw(view.buf, view.byte + offset, view.byte + offset + bytes);
-    return bytes;
+    return bytes + moreBytes;
   };
   return {
     rdbType: () => RDB_TYPE.moduleValue,
@@ -69,6 +76,8 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
       out.bigLength(MODULE_ID);
       for (const index of SAVED_WORDS) writeNumberPart(out, word(root, index));
       vectorBytes = word(root, ROOT.storedBytes);
+      rows = word(root, ROOT.rows);
+      codeBytes = vectorBytes === NUMBERS_AT ? word(root, ROOT.dimensions) : 0;
       names.start(word(root, ROOT.names));
       return true;
     },
@@ -81,7 +90,11 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
         }
         const attributes = word(element, ELEMENT.attributes);
         let bytes = writeBytes(ELEMENT_HEADER_BYTES + vectorBytes, word(element, ELEMENT.nameBytes));
-        bytes += writeBytes(ELEMENT_HEADER_BYTES, vectorBytes);
+        bytes += writeBytes(ELEMENT_HEADER_BYTES, vectorBytes, codeBytes);
+        if (codeBytes > 0) {
+          const start = openCodes(view, rows, word(element, ELEMENT.row));
+          out.raw(view.buf, start, start + codeBytes);
+        }
         if (attributes === 0) writeNumberPart(out, 0);
         else bytes += writeBytes(ATTRIBUTES_HEADER_BYTES, word(attributes, 0));
         budget -= Math.ceil(bytes / BYTES_PER_ELEMENT);

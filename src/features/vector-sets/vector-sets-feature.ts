@@ -1,5 +1,6 @@
 /** The feature vector sets, with the commands of Redis 8. */
 import type { Feature } from '../../server/main/feature.ts';
+import { graphUpkeep } from '../vectors/graph-upkeep.ts';
 import { VECTOR_SET_COMMANDS } from './vector-set-commands.ts';
 import { VECTOR_SET_TYPE } from './vector-set-type.ts';
 
@@ -8,4 +9,5 @@ export const VECTOR_SETS: Feature = {
   module: { name: 'vectorset', version: 1 },
   types: [VECTOR_SET_TYPE],
   commands: VECTOR_SET_COMMANDS,
+  worker: async (worker) => graphUpkeep(worker, 'vector sets', (ks) => ks.arena),
 };

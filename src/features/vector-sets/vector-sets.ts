@@ -3,10 +3,12 @@
  *
  *   root         the words of ROOT, then the bytes of all elements and attributes as a double
  *   names        an OrderedTree of the elements, by name
- *   rows         the rounded vectors, for scans (src/features/vectors)
+ *   rows         the rounded vectors and their graph, for searches (src/features/vectors)
  *   owners       a word per row: its element, or, if the row is free, the next free row + 1
  *   element      | bytes of the name | row | attributes or 0 | stored vector (stored-vector.ts) | name |
  *   attributes   | bytes | text |
+ *
+ * With int8 the row has the very numbers of the stored vector, so the element has only what comes before them.
  *
  * Invariant 1: an element keeps its row as long as it exists, so a scan in steps meets it exactly once.
  * Invariant 2: a set with a key has at least one element.
@@ -20,8 +22,18 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { compareBytes } from '../../storage/types/sorted-sets/score-range.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
+import type { OpenGraph } from '../vectors/open-graph.ts';
 import { VectorRows } from '../vectors/vector-rows.ts';
-import { decode, QUANTIZATIONS, type Shape, scratchVector, storedBytes } from './stored-vector.ts';
+import {
+  decode,
+  NUMBERS_AT,
+  QUANTIZATIONS,
+  type Shape,
+  scratchVector,
+  stepOf,
+  storedBytes,
+  USUAL_EFFORT,
+} from './stored-vector.ts';
 
 export const TYPE_VECTOR_SET = 10;
 /** The longest name and the longest attributes, in bytes. Both become strings in a search. */
@@ -32,6 +44,7 @@ export const ROOT = {
   inputDimensions: 1,
   quantization: 2,
   links: 3,
+  /** The bytes of the stored vector that an element has. */
   storedBytes: 4,
   names: 5,
   rows: 6,
@@ -129,18 +142,25 @@ export class VectorSets implements ValueKind, TieBreak {
     return this.tree.next() ? this.tree.entry() : 0;
   }
 
+  /** Returns the graph for the present step, or null if the set has never been large enough for one. */
+  graph(root: number): OpenGraph | null {
+    return this.rows.openGraph(this.word(root, ROOT.rows));
+  }
+
   elementOfRow(root: number, row: number): number {
     return this.word(this.word(root, ROOT.owners), row);
   }
 
-  /** This and the next two methods return views, which are valid until the next change. */
+  /** This and the next two methods may return views, which are valid until the next change. */
   name(root: number, element: number): Buffer {
     const offset = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     return this.bytes(element, offset, this.word(element, ELEMENT.nameBytes));
   }
 
   stored(root: number, element: number): Buffer {
-    return this.bytes(element, ELEMENT_HEADER_BYTES, this.word(root, ROOT.storedBytes));
+    const own = this.bytes(element, ELEMENT_HEADER_BYTES, this.word(root, ROOT.storedBytes));
+    if (own.length > NUMBERS_AT) return own;
+    return Buffer.concat([own, this.rows.codes(this.word(root, ROOT.rows), this.word(element, ELEMENT.row))]);
   }
 
   attributes(element: number): Buffer | null {
@@ -167,10 +187,11 @@ export class VectorSets implements ValueKind, TieBreak {
    */
   growthBytes(root: number, shape: Shape, textBytes: number): number {
     const row = root === 0 ? 0 : this.word(root, ROOT.usedRows);
-    const element = ELEMENT_HEADER_BYTES + storedBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
+    const element = ELEMENT_HEADER_BYTES + ownBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
     const owners = root !== 0 && row < this.ownerSlots(root) ? 0 : ownersBytesFor(row);
     const creation = root === 0 ? ROOT_BYTES + VectorRows.createBytes(shape.dimensions) : 0;
-    return creation + element + owners + this.tree.growthBytes(1) + VectorRows.maxGrowthBytes(shape.dimensions, row);
+    const rows = this.rows.growthBytes(root && this.word(root, ROOT.rows), shape.dimensions, shape.links, row);
+    return creation + element + owners + this.tree.growthBytes(1) + rows;
   }
 
   create(shape: Shape): number {
@@ -179,11 +200,15 @@ export class VectorSets implements ValueKind, TieBreak {
     this.setWord(root, ROOT.inputDimensions, shape.inputDimensions);
     this.setWord(root, ROOT.quantization, QUANTIZATIONS.indexOf(shape.quantization));
     this.setWord(root, ROOT.links, shape.links);
-    this.setWord(root, ROOT.storedBytes, storedBytes(shape));
+    this.setWord(root, ROOT.storedBytes, ownBytes(shape));
     this.setWord(root, ROOT.names, this.tree.create());
     // The stored vectors are normalized already. Normalizing them again after their quantization would change the
     // scores.
-    this.setWord(root, ROOT.rows, this.rows.create(shape.dimensions, 'IP'));
+    this.setWord(
+      root,
+      ROOT.rows,
+      this.rows.create(shape.dimensions, 'IP', { links: shape.links, effort: USUAL_EFFORT.link }),
+    );
     this.setWord(root, ROOT.owners, this.arena.allocate(MIN_OWNERS_BYTES));
     this.setWord(root, ROOT.thread, threadId);
     this.setWord(root, ROOT.serial, ++serial);
@@ -192,7 +217,7 @@ export class VectorSets implements ValueKind, TieBreak {
 
   /** Adds an element whose name the set does not have, and returns it. */
   add(root: number, name: Buffer, stored: Buffer): number {
-    const element = this.allocate(root, ELEMENT_HEADER_BYTES + stored.length + name.length);
+    const element = this.allocate(root, ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes) + name.length);
     const row = this.takeRow(root);
     this.setWord(this.word(root, ROOT.owners), row, element);
     this.setWord(element, ELEMENT.nameBytes, name.length);
@@ -205,12 +230,16 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   setVector(root: number, element: number, stored: Buffer): void {
-    const shape = this.shape(root);
-    const unit = scratchVector(shape.dimensions);
-    this.arena.willChangePart(element, ELEMENT_HEADER_BYTES, stored.length);
-    stored.copy(this.stored(root, element));
-    decode(shape, stored, 0, unit);
-    this.rows.set(this.word(root, ROOT.rows), this.word(element, ELEMENT.row), unit);
+    const [rows, row] = [this.word(root, ROOT.rows), this.word(element, ELEMENT.row)];
+    const bytes = this.word(root, ROOT.storedBytes);
+    this.arena.willChangePart(element, ELEMENT_HEADER_BYTES, bytes);
+    stored.copy(this.bytes(element, ELEMENT_HEADER_BYTES, bytes));
+    if (bytes === NUMBERS_AT) this.rows.setCodes(rows, row, stored.subarray(NUMBERS_AT), stepOf(stored, 0));
+    else {
+      const unit = scratchVector(this.word(root, ROOT.dimensions));
+      decode(this.shape(root), stored, 0, unit);
+      this.rows.set(rows, row, unit);
+    }
     this.countChange(root);
   }
 
@@ -363,6 +392,10 @@ export class VectorSets implements ValueKind, TieBreak {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
+}
+
+function ownBytes(shape: Shape): number {
+  return shape.quantization === 'int8' ? NUMBERS_AT : storedBytes(shape);
 }
 
 function ownersBytesFor(row: number): number {

@@ -33,16 +33,42 @@
         (f64x2.convert_low_i32x4_s (i8x16.shuffle 8 9 10 11 24 25 26 27 8 9 10 11 24 25 26 27 (local.get $a) (local.get $b)))
         (f64x2.convert_low_i32x4_s (i8x16.shuffle 12 13 14 15 28 29 30 31 12 13 14 15 28 29 30 31 (local.get $a) (local.get $b)))))))
 
-  ;; Writes one f64 to $out for each of $rows rows, and perhaps one more. The first word of a row is its kind: 0 is skipped, and 1 and 2
-  ;; choose one of the two queries, which have $count int16 each and begin at address 0.
+  ;; Returns the product of the first $count codes of two rows. $count is a multiple of 8, and the sum fits an int32.
+  (func (export "product") (param $a i32) (param $b i32) (param $count i32) (result i32)
+    (local $sum v128) (local $end i32)
+    (local.set $end (i32.add (local.get $a) (i32.and (local.get $count) (i32.const -32))))
+    (if (i32.lt_u (local.get $a) (local.get $end))
+      (then (loop $next
+        (local.set $sum (i32x4.add (local.get $sum) (i32x4.add
+          (i32x4.add
+            (i32x4.dot_i16x8_s (v128.load8x8_s offset=24 (local.get $a)) (v128.load8x8_s offset=24 (local.get $b)))
+            (i32x4.dot_i16x8_s (v128.load8x8_s offset=32 (local.get $a)) (v128.load8x8_s offset=32 (local.get $b))))
+          (i32x4.add
+            (i32x4.dot_i16x8_s (v128.load8x8_s offset=40 (local.get $a)) (v128.load8x8_s offset=40 (local.get $b)))
+            (i32x4.dot_i16x8_s (v128.load8x8_s offset=48 (local.get $a)) (v128.load8x8_s offset=48 (local.get $b)))))))
+        (local.set $b (i32.add (local.get $b) (i32.const 32)))
+        (br_if $next (i32.lt_u (local.tee $a (i32.add (local.get $a) (i32.const 32))) (local.get $end))))))
+    (local.set $end (i32.add (local.get $a) (i32.and (local.get $count) (i32.const 31))))
+    (if (i32.lt_u (local.get $a) (local.get $end))
+      (then (loop $rest
+        (local.set $sum (i32x4.add (local.get $sum)
+          (i32x4.dot_i16x8_s (v128.load8x8_s offset=24 (local.get $a)) (v128.load8x8_s offset=24 (local.get $b)))))
+        (local.set $b (i32.add (local.get $b) (i32.const 8)))
+        (br_if $rest (i32.lt_u (local.tee $a (i32.add (local.get $a) (i32.const 8))) (local.get $end))))))
+    (i32.add
+      (i32.add (i32x4.extract_lane 0 (local.get $sum)) (i32x4.extract_lane 1 (local.get $sum)))
+      (i32.add (i32x4.extract_lane 2 (local.get $sum)) (i32x4.extract_lane 3 (local.get $sum)))))
+
+  ;; Writes one f64 to $out for each of $rows rows, and perhaps one more. The first two bits of a row are its kind: 0 is skipped, and 1
+  ;; and 2 choose one of the two queries, which have $count int16 each and begin at address 0.
   (func (export "multiply") (param $row i32) (param $rows i32) (param $rowBytes i32) (param $count i32) (param $out i32)
     (local $kind i32) (local $taken i32)
     (loop $next
-      (local.set $kind (i32.load (local.get $row)))
+      (local.set $kind (i32.and (i32.load (local.get $row)) (i32.const 3)))
       ;; A row without a next one of its kind is paired with itself.
       (local.set $taken (i32.const 1))
       (if (i32.gt_u (local.get $rows) (i32.const 1))
-        (then (if (i32.eq (local.get $kind) (i32.load (i32.add (local.get $row) (local.get $rowBytes))))
+        (then (if (i32.eq (local.get $kind) (i32.and (i32.load (i32.add (local.get $row) (local.get $rowBytes))) (i32.const 3)))
           (then (local.set $taken (i32.const 2))))))
       (if (local.get $kind)
         (then (call $products

@@ -1,18 +1,21 @@
 /**
  * Vectors by row number, rounded to int8, in the blocks of an arena (row-layout.ts). The owner chooses the numbers, and
- * keeps the true vectors.
+ * keeps the true vectors. A large table can have a graph, which follows its rows by itself.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
-import { MAX_DIMENSIONS, METRICS, type Metric, normalize, normalizingFactor } from './distances.ts';
-import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
+import { MAX_DIMENSIONS, METRICS, type Metric } from './distances.ts';
+import { type GraphOptions, MAX_EFFORT, MIN_GRAPH_ROWS } from './graph-layout.ts';
+import { maxLinksFor } from './kernel.ts';
+import { OpenGraph } from './open-graph.ts';
+import { RowGraphs } from './row-graphs.ts';
 import {
   BLOCK,
   BLOCK_HEADER_BYTES,
   CENTRE_SAMPLES,
   KIND,
-  MAX_ROW_CODE,
   ROOT,
   ROOT_BLOCK_BYTES,
   ROOT_HEADER_BYTES,
@@ -20,18 +23,19 @@ import {
   rowBytesFor,
   rowsPerBlockFor,
 } from './row-layout.ts';
+import { roundRow, rowOfCodes } from './row-writer.ts';
 
 const MIN_DIRECTORY_BYTES = 16;
-
-/** Room for two vectors, which all objects of a thread share. */
-let scratch = new Float64Array(0);
+const MIN_LINKS = 2;
 
 /** Works on all tables of rows in one arena; each is a root handle. The shard's latch must be held. */
 export class VectorRows {
   readonly arena: Arena;
+  readonly graphs: RowGraphs;
 
   constructor(arena: Arena) {
     this.arena = arena;
+    this.graphs = new RowGraphs(arena);
   }
 
   /** Returns the bytes that `create` allocates. */
@@ -39,21 +43,44 @@ export class VectorRows {
     return ROOT_HEADER_BYTES + dimensions * 4;
   }
 
-  /** Returns the most bytes that `set` allocates for `row` in any table with these dimensions. */
-  static maxGrowthBytes(dimensions: number, row: number): number {
+  /**
+   * Returns the most bytes that `set` allocates for `row`, or for a lower one. Root 0 stands for a table that is yet to
+   * be created with these dimensions and this M, which is 0 without a graph.
+   */
+  growthBytes(root: number, dimensions: number, links: number, row: number): number {
     const rows = rowsPerBlockFor(dimensions);
-    return BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
+    const own = BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
+    const graph = root && this.word(root, ROOT.graph);
+    if (links === 0 || (graph === 0 && row < MIN_GRAPH_ROWS)) return own;
+    return own + this.graphs.growthBytes(graph, usableLinks(dimensions, links), row);
   }
 
   /**
-   * Creates an empty table, and returns its root. Throws a RangeError unless there are 1 to MAX_DIMENSIONS dimensions.
+   * Creates an empty table, and returns its root. With `graph` it gets one when it is large enough. Throws a RangeError
+   * unless there are 1 to MAX_DIMENSIONS dimensions.
    */
-  create(dimensions: number, metric: Metric): number {
+  create(dimensions: number, metric: Metric, graph: GraphOptions | null = null): number {
     if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS)) throw new RangeError(`vectors: ${dimensions} dimensions`);
     const root = this.arena.allocateZeroed(VectorRows.createBytes(dimensions));
     this.setWord(root, ROOT.dimensions, dimensions);
     this.setWord(root, ROOT.metric, METRICS.indexOf(metric));
+    if (graph === null) return root;
+    this.setWord(root, ROOT.links, usableLinks(dimensions, graph.links));
+    this.setEffort(root, graph.effort);
     return root;
+  }
+
+  /** Sets how hard the graph looks for the neighbours of the rows that it links from now on. */
+  setEffort(root: number, effort: number): void {
+    if (this.word(root, ROOT.effort) === Math.min(effort, MAX_EFFORT)) return;
+    this.setWord(root, ROOT.effort, Math.min(effort, MAX_EFFORT));
+    if (this.word(root, ROOT.graph) !== 0) this.graphs.setEffort(this.word(root, ROOT.graph), effort);
+  }
+
+  /** Returns the graph for the present step, or null if the table has none. */
+  openGraph(root: number): OpenGraph | null {
+    const graph = this.word(root, ROOT.graph);
+    return graph === 0 ? null : new OpenGraph(this.arena, graph);
   }
 
   dimensions(root: number): number {
@@ -72,6 +99,11 @@ export class VectorRows {
   /** Returns a number that is greater than those of all blocks. */
   blocks(root: number): number {
     return this.word(root, ROOT.blocks);
+  }
+
+  /** Returns the block with the handles of the others, or 0. */
+  directory(root: number): number {
+    return this.word(root, ROOT.directory);
   }
 
   /** Returns the handle of a block, or 0 if it has no vector. */
@@ -105,20 +137,34 @@ export class VectorRows {
   set(root: number, row: number, vector: Float64Array): void {
     const dimensions = this.dimensions(root);
     if (vector.length !== dimensions) throw new RangeError(`vectors: ${vector.length} numbers, not ${dimensions}`);
-    const block = this.blockWithRoom(root, row);
-    const offset = this.offsetOf(root, row);
-    if (this.word(block, offset >> 2) === KIND.empty) this.addToCounts(root, block, 1);
-    this.arena.willChangePart(block, offset, rowBytesFor(dimensions));
-    if (scratch.length < 2 * dimensions) scratch = new Float64Array(2 * dimensions);
-    const factor = this.metric(root) === 'COSINE' ? normalizingFactor(vector) : 1;
-    const point = factor === null ? normalize(vector, scratch.subarray(0, dimensions)) : vector;
-    this.writeRow(
-      root,
-      this.arena.view[block >>> SEGMENT_SHIFT],
-      ((block & OFFSET_MASK) << 4) + offset,
-      point,
-      factor ?? 1,
-    );
+    const samples = this.word(root, ROOT.samples);
+    if (samples === CENTRE_SAMPLES) return this.put(root, row, this.rowFor(root, vector));
+    this.arena.willChange(root);
+    const bytes = roundRow(this.metric(root), vector, this.centre(root), samples);
+    if (Number.isFinite(bytes.readFloatLE(ROW.error))) this.setWord(root, ROOT.samples, samples + 1);
+    this.put(root, row, bytes);
+  }
+
+  /**
+   * Works like `set` for a vector that is `step` times the int8 in `codes`, in a table with the metric IP. `codes`
+   * returns them unchanged, so the owner needs no copy.
+   */
+  setCodes(root: number, row: number, codes: Buffer, step: number): void {
+    this.put(root, row, rowOfCodes(codes, step));
+  }
+
+  /** Returns a view of the int8 of a row that is present. */
+  codes(root: number, row: number): Buffer {
+    const dimensions = this.dimensions(root);
+    const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
+    const start = ((block & OFFSET_MASK) << 4) + this.offsetOf(root, row) + ROW.codes;
+    return this.arena.buf[block >>> SEGMENT_SHIFT].subarray(start, start + dimensions);
+  }
+
+  /** Returns the bytes that a vector would have as a row of this table (row-writer.ts). */
+  rowFor(root: number, vector: Float64Array): Buffer {
+    const hasCentre = this.word(root, ROOT.samples) === CENTRE_SAMPLES;
+    return roundRow(this.metric(root), vector, hasCentre ? this.centre(root) : null);
   }
 
   /** Removes the vector of a row, and returns false if it has none. Allocates nothing. */
@@ -129,14 +175,16 @@ export class VectorRows {
     this.setWord(block, this.offsetOf(root, row) >> 2, KIND.empty);
     this.addToCounts(root, block, -1);
     if (this.word(block, BLOCK.vectors) === 0) this.replaceBlock(root, index, 0);
+    if (this.word(root, ROOT.graph) !== 0) this.graphs.delete(this.word(root, ROOT.graph), row);
     return true;
   }
 
-  /** Returns the bytes of all blocks of the table. */
+  /** Returns the bytes of all blocks of the table, with its graph. */
   bytes(root: number): number {
     const { arena } = this;
     const blockBytes = arena.f64[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 1) + ROOT_BLOCK_BYTES];
-    return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes;
+    const graph = this.word(root, ROOT.graph);
+    return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes + (graph && this.graphs.bytes(graph));
   }
 
   /**
@@ -144,6 +192,10 @@ export class VectorRows {
    * the root.
    */
   releaseStep(root: number, budget: number): boolean {
+    if (this.word(root, ROOT.graph) !== 0) {
+      if (this.graphs.releaseStep(this.word(root, ROOT.graph), budget)) return true;
+      this.setWord(root, ROOT.graph, 0);
+    }
     let blocks = this.blocks(root);
     for (; blocks > 0 && budget > 0; budget--) {
       const block = this.block(root, --blocks);
@@ -158,49 +210,47 @@ export class VectorRows {
     return false;
   }
 
-  /** Moves the blocks, but not the root, out of sparse slabs. Returns true if the next step must continue. */
+  /**
+   * Moves the blocks out of sparse slabs. The owner moves the root, in the same step and before this call. Returns true
+   * if the next step must continue.
+   */
   defragment(root: number, mover: BlockMover): boolean {
+    const graph = this.word(root, ROOT.graph);
+    if (graph !== 0) this.graphs.setTable(graph, root);
     const directory = mover.moveAt(root, ROOT.directory);
-    return mover.repeat((index) => {
+    const moveBlock = (index: number): number => {
       if (!(index >= 0 && index < this.blocks(root))) return 0;
       mover.moveAt(directory, index);
       return index + 1;
-    });
+    };
+    return mover.inTurn(
+      () => mover.repeat(moveBlock),
+      () => graph !== 0 && this.graphs.defragment(graph, mover),
+    );
   }
 
-  /** The row stands for `factor` times `point`. */
-  private writeRow(root: number, view: DataView, at: number, point: Float64Array, factor: number): void {
-    const dimensions = point.length;
-    const centre = this.centre(root);
-    const centred = scratch.subarray(dimensions, 2 * dimensions);
-    const { centreProduct, plainSquares, centredSquares, plainLargest, centredLargest } = subtract(
-      point,
-      factor,
-      centre,
-      centred,
-    );
-    const samples = this.word(root, ROOT.samples);
-    // The shorter difference has the smaller error. So a centre that outliers have spoilt does no harm.
-    const isCentred = samples === CENTRE_SAMPLES && centredSquares < plainSquares;
-    const squares = isCentred ? centredSquares : plainSquares;
-    view.setInt32(at + ROW.kind, isCentred ? KIND.centred : KIND.plain, true);
-    if (squares > MAX_ROUNDED_SQUARES) {
-      view.setFloat32(at + ROW.error, Number.POSITIVE_INFINITY, true);
-      view.setFloat32(at + ROW.length, Number.POSITIVE_INFINITY, true);
-      return;
-    }
-    const codes = new Int8Array(view.buffer, view.byteOffset + at + ROW.codes, dimensions);
-    const largest = isCentred ? centredLargest : plainLargest;
-    const { scale, error } = round(isCentred ? centred : point, isCentred ? 1 : factor, largest, MAX_ROW_CODE, codes);
-    const productTerm = isCentred ? -centreProduct : 0;
-    view.setFloat32(at + ROW.scale, scale, true);
-    view.setFloat32(at + ROW.error, roundedUp(error), true);
-    view.setFloat32(at + ROW.length, roundedUp(Math.sqrt(squares)), true);
-    view.setFloat64(at + ROW.term, this.metric(root) === 'L2' ? squares : productTerm, true);
-    if (samples === CENTRE_SAMPLES) return;
-    this.arena.willChange(root);
-    for (let i = 0; i < dimensions; i++) centre[i] += centred[i] / (samples + 1);
-    this.setWord(root, ROOT.samples, samples + 1);
+  /** A row that stays the same keeps its links, as when another field of its document has changed. */
+  private put(root: number, row: number, bytes: Buffer): void {
+    const block = this.blockWithRoom(root, row);
+    const offset = this.offsetOf(root, row);
+    const buf = this.arena.buf[block >>> SEGMENT_SHIFT];
+    const start = ((block & OFFSET_MASK) << 4) + offset;
+    if (this.word(block, offset >> 2) === KIND.empty) this.addToCounts(root, block, 1);
+    else if (bytes.compare(buf, start, start + bytes.length) === 0) return;
+    this.arena.willChangePart(block, offset, bytes.length);
+    bytes.copy(buf, start);
+    if (this.word(root, ROOT.graph) !== 0) this.graphs.put(this.word(root, ROOT.graph), row);
+    else if (row >= MIN_GRAPH_ROWS && this.word(root, ROOT.links) !== 0) this.createGraph(root, row);
+  }
+
+  /** `row` is the first that is not below MIN_GRAPH_ROWS. */
+  private createGraph(root: number, row: number): void {
+    const options = { links: this.word(root, ROOT.links), effort: this.word(root, ROOT.effort) };
+    const graph = this.graphs.create(root, options, row);
+    this.setWord(root, ROOT.graph, graph);
+    for (let earlier = 0; earlier < MIN_GRAPH_ROWS; earlier++)
+      if (this.has(root, earlier)) this.graphs.put(graph, earlier);
+    this.graphs.put(graph, row);
   }
 
   /** Returns the block of a row, which is created or enlarged if necessary. */
@@ -276,6 +326,22 @@ export class VectorRows {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
   }
+}
+
+/** Works like `VectorRows.codes` in a view, which may show an earlier moment. Returns their start in `view.buf`. */
+export function openCodes(view: BlockView, root: number, row: number): number {
+  const word = (block: number, index: number): number => {
+    view.open(block);
+    return view.i32[(view.byte >> 2) + index];
+  };
+  const dimensions = word(root, ROOT.dimensions);
+  const rows = rowsPerBlockFor(dimensions);
+  view.open(word(word(root, ROOT.directory), Math.floor(row / rows)));
+  return view.byte + BLOCK_HEADER_BYTES + (row % rows) * rowBytesFor(dimensions) + ROW.codes;
+}
+
+function usableLinks(dimensions: number, links: number): number {
+  return Math.max(MIN_LINKS, Math.min(links, maxLinksFor(dimensions)));
 }
 
 /** Returns the bytes of a directory that has room for twice as many blocks as `index` needs. */

@@ -14,8 +14,9 @@
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
+import type { Pace } from './pace.ts';
 import { MAX_ROUNDED_SQUARES, round, subtract } from './rounding.ts';
-import { BLOCK_HEADER_BYTES, KIND, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
+import { BLOCK_HEADER_BYTES, KIND, KIND_MASK, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
 import type { VectorRows } from './vector-rows.ts';
 
 /**
@@ -26,10 +27,7 @@ const SLACK = 2 ** -21;
 /** Distances below this may have underflowed. */
 const MIN_SLACK = 1e-37;
 /** Estimates of the work, in nanoseconds. */
-const NANOS = { block: 100, row: 15, code: 0.11, codeInJavaScript: 1.5, visit: 500, visitedNumber: 3 } as const;
-
-/** What `step` returns after the last row. */
-export const SCAN_END = -1;
+const NANOS = { block: 200, row: 15, code: 0.11, codeInJavaScript: 1.5, visit: 500, visitedNumber: 3 } as const;
 
 export interface ScanVisitor {
   /**
@@ -51,8 +49,10 @@ export interface ScanVisitor {
 const WEIGHT = { base: 0, product: 1, error: 2, length: 3, squaredLength: 4 } as const;
 const WEIGHTS = 5;
 
-/** One query. It can scan any number of tables with its metric and dimensions, and keeps no handle between steps. */
+/** One query. It can scan any number of tables with its metric and dimensions, and each step begins with `open`. */
 export class VectorScan {
+  /** About the time of a true distance. */
+  readonly visitNanos: number;
   private readonly metric: Metric;
   private readonly isL2: boolean;
   private readonly query: Float64Array;
@@ -66,10 +66,12 @@ export class VectorScan {
   private readonly weights = new Float64Array(2 * WEIGHTS);
   /** The centre for which the second codes and weights were made. */
   private readonly centre: Float32Array;
-  private nanosLeft = 0;
+  private rows!: VectorRows;
+  private root = 0;
 
   /** `query` has only finite numbers, and must not change afterwards. */
   constructor(metric: Metric, query: Float64Array, kernel: Kernel = threadKernel()) {
+    this.visitNanos = NANOS.visit + query.length * NANOS.visitedNumber;
     this.metric = metric;
     this.isL2 = metric === 'L2';
     this.query = query;
@@ -84,60 +86,63 @@ export class VectorScan {
     this.codes.copyWithin(this.codes.length / 2, 0);
   }
 
-  /**
-   * Scans the rows from `row` on in ascending order, for about `micros` microseconds by an estimate that reads no
-   * clock; Infinity scans all. Returns the row with which the next step begins, or SCAN_END. The latch must be held
-   * during a step, and the table may change between steps.
-   */
-  step(rows: VectorRows, root: number, row: number, micros: number, visitor: ScanVisitor): number {
+  /** Begins a step. The latch must be held or shared during a step, and the table may change between steps. */
+  open(rows: VectorRows, root: number): void {
     if (rows.dimensions(root) !== this.query.length || rows.metric(root) !== this.metric)
       throw new RangeError('vectors: the query does not fit the table');
+    this.rows = rows;
+    this.root = root;
     this.useCentre(rows.centre(root));
     this.kernel.setQueries(this.codes);
-    this.nanosLeft = micros * 1000;
+  }
+
+  /** Scans rows [row, end) in ascending order. Returns `end`, or the next row if the step is over before. */
+  scan(row: number, end: number, pace: Pace, visitor: ScanVisitor): number {
+    const { rows, root } = this;
     const rowsPerBlock = rowsPerBlockFor(this.query.length);
-    for (let index = Math.floor(row / rowsPerBlock); index < rows.blocks(root); index++) {
+    while (row < end && row < rows.blocks(root) * rowsPerBlock) {
+      const index = Math.floor(row / rowsPerBlock);
       const block = rows.block(root, index);
       const first = index * rowsPerBlock;
       // Only block 0 can be smaller, and reading the capacity of another one would wait for memory.
-      const end = first + (index === 0 || block === 0 ? rows.capacity(block) : rowsPerBlock);
-      const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES;
-      while (row < end) {
-        this.nanosLeft -= NANOS.row;
-        row = this.scanRun(rows, block >>> SEGMENT_SHIFT, start + (row - first) * this.rowBytes, row, end, visitor);
-        if (this.nanosLeft <= 0) return row;
-      }
-      row = first + rowsPerBlock;
-      this.nanosLeft -= NANOS.block;
-      if (this.nanosLeft <= 0) return row;
+      const last = Math.min(end, first + (index === 0 || block === 0 ? rows.capacity(block) : rowsPerBlock));
+      const count = Math.max(0, last - row);
+      row = count === 0 ? first + rowsPerBlock : this.scanRun(block, row - first, row, last, pace, visitor);
+      const nanosPerCode = this.kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
+      if (pace.isOver(NANOS.block + count * (NANOS.row + this.rowBytes * nanosPerCode))) return Math.min(row, end);
     }
-    return SCAN_END;
+    return end;
+  }
+
+  /** Returns the least distance that a row can have, which may be NaN, or null if the row is absent. */
+  boundOf(row: number): number | null {
+    const { rows, root } = this;
+    if (!rows.has(root, row)) return null;
+    const rowsPerBlock = rowsPerBlockFor(this.query.length);
+    this.multiply(rows.block(root, Math.floor(row / rowsPerBlock)), row % rowsPerBlock, 1);
+    this.turnProductsIntoBounds(1, 0);
+    return this.kernel.products[0];
+  }
+
+  private multiply(block: number, place: number, count: number): void {
+    const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES + place * this.rowBytes;
+    this.kernel.multiply(this.rows.arena.buf[block >>> SEGMENT_SHIFT], start, count, this.rowBytes);
   }
 
   /**
-   * Scans rows [first, end) of one block, which begin at byte `start` of a segment. Returns the next row: `end`, unless
-   * visits use up the time.
+   * Scans rows [first, end), which lie in a block from its row `place` on. Returns the next row: `end`, unless visits
+   * use up the time.
    */
-  private scanRun(
-    rows: VectorRows,
-    segment: number,
-    start: number,
-    first: number,
-    end: number,
-    to: ScanVisitor,
-  ): number {
+  private scanRun(block: number, place: number, first: number, end: number, pace: Pace, to: ScanVisitor): number {
     const { kernel, rowBytes } = this;
-    kernel.multiply(rows.arena.buf[segment], start, end - first, rowBytes);
-    const nanosPerCode = kernel.fallbackReason === null ? NANOS.code : NANOS.codeInJavaScript;
-    this.nanosLeft -= NANOS.block + (end - first) * (NANOS.row + rowBytes * nanosPerCode);
+    this.multiply(block, place, end - first);
     let { limit } = to;
     if (!this.turnProductsIntoBounds(end - first, limit)) return end;
     for (let row = first; row < end; row++) {
       // A bound that is NaN, because an error is infinite, excludes nothing.
       const bound = kernel.products[row - first];
       if (bound > limit || kernel.rows.i32[((row - first) * rowBytes + ROW.kind) >> 2] === KIND.empty) continue;
-      this.nanosLeft -= to.visit(row, bound) + NANOS.visit + this.query.length * NANOS.visitedNumber;
-      if (this.nanosLeft <= 0) return row + 1;
+      if (pace.isOver(to.visit(row, bound) + this.visitNanos)) return row + 1;
       limit = to.limit;
     }
     return end;
@@ -153,7 +158,7 @@ export class VectorScan {
     const { i32, f32, f64 } = this.kernel.rows;
     let beyond = 0;
     for (let i = 0, at = 0; i < count; i++, at += rowBytes) {
-      const own = i32[(at + ROW.kind) >> 2] === KIND.centred ? WEIGHTS : 0;
+      const own = (i32[(at + ROW.kind) >> 2] & KIND_MASK) === KIND.centred ? WEIGHTS : 0;
       const length = f32[(at + ROW.length) >> 2];
       const bound =
         weights[own + WEIGHT.base] +

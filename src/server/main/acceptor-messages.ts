@@ -27,6 +27,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     log: ({ level, text }) => log.line(level, text),
     claim: (request) => answerClaim(claimsOf(acceptor.host), request),
     'load-report': ({ worker, report }) => acceptor.router.recordReport(worker, report),
+    'workers-wanted': ({ workers }) => void acceptor.pool.askFor(workers),
     'client-leaves': ({ from, to, client }) =>
       supervisor.send(acceptor.newConnections.pass(from, to), { kind: 'client-arrives', client }, [client.handle]),
     'shuffle-clients': (message) => {

@@ -69,4 +69,6 @@ export type RoutingToWorker =
 
 export type RoutingFromWorker =
   | { kind: 'load-report'; worker: number; report: LoadReport }
+  /** Background work could keep this many workers busy. */
+  | { kind: 'workers-wanted'; workers: number }
   | { kind: 'client-leaves'; from: number; to: number; client: MovingClient };

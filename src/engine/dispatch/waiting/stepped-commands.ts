@@ -77,12 +77,34 @@ export class StepRun {
       executor.awaitSinks();
       return BUSY;
     }
+    if (this.command.spec.sharesSteps && executor.sharedReads.isAllowed && !priority && latching.shareIfFree()) {
+      if (!executor.checkState()) return GATE;
+      if (this.sharedStep(db)) return DONE;
+    }
     if (!latching.acquireWaiting(priority)) return BUSY;
     if (!executor.checkState()) return GATE;
     const verdict = this.beginOperation(db);
     if (verdict === DONE) this.runOperation();
     latching.release();
     return verdict;
+  }
+
+  /** Runs a step under the shared latch, and releases it. Returns false if the step needs a latch of its own. */
+  private sharedStep(db: number): boolean {
+    const { ctx, latching, sharedReads } = this.executor;
+    const { arena } = ctx.spaces[this.shard];
+    const latch = latching.latches[this.shard];
+    try {
+      if (!sharedReads.begin(this.args, ctx.reply, db, true)) return false;
+      arena.isReadOnly = true;
+      ctx.isLatchSought = () => latch.isSought();
+      this.next();
+      return true;
+    } finally {
+      arena.isReadOnly = false;
+      ctx.isLatchSought = null;
+      latch.release();
+    }
   }
 
   private beginOperation(db: number): Verdict {

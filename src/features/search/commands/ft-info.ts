@@ -22,6 +22,7 @@ const POSTING_BYTES = 9;
 export function* ftInfo(call: SearchCall): Steps {
   const { index, reply } = call;
   const sums = { documents: 0, numbers: 0, terms: 0, postings: 0, failures: 0, vectorBytes: 0, keyBytes: 0 };
+  const graphs = { linked: 0, backlog: 0 };
   let failure: ReturnType<IndexPart['lastFailure']> = null;
   for (let shard = 0; shard < call.ctx.shards; shard++) {
     const part = yield* currentPart(call, shard);
@@ -34,6 +35,11 @@ export function* ftInfo(call: SearchCall): Steps {
     sums.failures += part.failures;
     sums.keyBytes += table.bytes(part.get(PART.keys));
     for (const { number } of index.fields) sums.vectorBytes += part.rowsOf(number) && rows.bytes(part.rowsOf(number));
+    for (const { number } of index.fields) {
+      const graph = part.rowsOf(number) === 0 ? null : rows.openGraph(part.rowsOf(number));
+      graphs.linked += graph?.linked ?? 0;
+      graphs.backlog += graph?.backlog ?? 0;
+    }
   }
   yield CURSOR_SHARD;
   const cursors = new Cursors(call.ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs()).indexIds();
@@ -57,7 +63,7 @@ export function* ftInfo(call: SearchCall): Steps {
     indexing: 0,
     percent_indexed: 1,
   };
-  reply.map(7 + Object.keys(counts).length + +index.hasOwnStopWords);
+  reply.map(9 + Object.keys(counts).length + +index.hasOwnStopWords);
   replyDefinition(reply, index);
   replyNumbers(reply, counts);
   reply.simple('gc_stats');
@@ -80,6 +86,7 @@ export function* ftInfo(call: SearchCall): Steps {
   replyNumbers(reply, { 'indexing failures': sums.failures });
   for (const text of ['last indexing error', failure?.error, 'last indexing error key', failure?.key])
     reply.bulkText(text ?? 'N/A');
+  replyNumbers(reply, { hnsw_linked: graphs.linked, hnsw_backlog: graphs.backlog });
 }
 
 function replyNumbers(reply: ReplyWriter, numbers: Readonly<Record<string, number>>): void {
@@ -112,8 +119,9 @@ function replyField(reply: ReplyWriter, field: Field): void {
   if (field.type === 'TEXT') pairs.push('WEIGHT', String(field.weight));
   if (field.type === 'TAG') pairs.push('SEPARATOR', field.separator);
   if (field.vector !== null) {
-    const { algorithm, numberType, dimensions, metric } = field.vector;
+    const { algorithm, numberType, dimensions, metric, graph } = field.vector;
     pairs.push('algorithm', algorithm, 'data_type', numberType, 'dim', dimensions, 'distance_metric', metric);
+    if (graph !== null) pairs.push('M', graph.links, 'ef_construction', graph.effort, 'ef_runtime', graph.searchEffort);
   }
   const flags = [...field.flags];
   if (reply.resp === 3) reply.map(pairs.length / 2 + 1);

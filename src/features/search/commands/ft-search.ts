@@ -11,9 +11,7 @@ import { notSupported, SearchError, shown } from '../search-error.ts';
 import { Words } from '../words.ts';
 import { TextMarks } from './marked-texts.ts';
 
-const MISSING_OPTIONS = [
-  'SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD', 'WITHPAYLOADS',
-];
+const MISSING_OPTIONS = ['SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD', 'WITHPAYLOADS'];
 const WORK_PER_HIT = 512;
 const WORK_PER_FIELD = 64;
 

@@ -5,6 +5,7 @@ import { JsonError } from '../../json/json-error.ts';
 import { heldPath, parsePath } from '../../json/path/parse-path.ts';
 import { isSingular, type Path } from '../../json/path/path-syntax.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric, type NumberType } from '../../vectors/distances.ts';
+import type { GraphOptions } from '../../vectors/graph-layout.ts';
 import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { numberOf, Words } from '../words.ts';
@@ -33,14 +34,24 @@ const MISSING_OPTIONS = [
   'NOFREQS',
   'NOOFFSETS',
 ];
-/** These attributes tune a graph or an allocation. An exact search has nothing to tune. */
-const VECTOR_HINTS = ['INITIAL_CAP', 'BLOCK_SIZE', 'M', 'EF_CONSTRUCTION', 'EF_RUNTIME', 'EPSILON'];
+/** These attributes tune an allocation of Redis. */
+const VECTOR_HINTS = ['INITIAL_CAP', 'BLOCK_SIZE'];
+/** The attributes of HNSW, with their defaults. */
+const GRAPH_ATTRIBUTES = { M: 16, EF_CONSTRUCTION: 200, EF_RUNTIME: 10, EPSILON: 0.01 };
+
+/** `effort` of the graph is EF_CONSTRUCTION. `searchEffort` is EF_RUNTIME, and `margin` is EPSILON. */
+export interface HnswOptions extends GraphOptions {
+  readonly searchEffort: number;
+  readonly margin: number;
+}
 
 export interface VectorOptions {
   readonly algorithm: 'FLAT' | 'HNSW';
   readonly numberType: NumberType;
   readonly dimensions: number;
   readonly metric: Metric;
+  /** It is null for FLAT. */
+  readonly graph: HnswOptions | null;
 }
 
 /** One field of a schema. Its options have their defaults until the parser sets them. */
@@ -202,20 +213,34 @@ function readVectorOptions(words: Words): VectorOptions {
   let numberType: NumberType | null = null;
   let metric: Metric | null = null;
   let dimensions = -1;
+  const tuning: Record<string, number> = { ...GRAPH_ATTRIBUTES };
   while (!attributes.isDone) {
     if (attributes.takes('TYPE'))
       numberType = attributes.choice<NumberType>('vector similarity TYPE', ['FLOAT32', 'FLOAT64']);
     else if (attributes.takes('DIM')) dimensions = attributes.count('vector similarity DIM');
     else if (attributes.takes('DISTANCE_METRIC')) metric = attributes.choice('vector similarity metric', METRICS);
-    else if (!VECTOR_HINTS.some((hint) => attributes.takes(hint))) throw attributes.unknown();
-    else if (!(numberOf(attributes.next('vector similarity')) >= 0))
-      throw new SearchError('Bad arguments for vector similarity: Could not convert argument to expected type');
+    else {
+      const name = [...VECTOR_HINTS, ...Object.keys(GRAPH_ATTRIBUTES)].find((one) => attributes.takes(one));
+      if (name === undefined) throw attributes.unknown();
+      tuning[name] = numberOf(attributes.next('vector similarity'));
+      if (!(tuning[name] >= 0))
+        throw new SearchError('Bad arguments for vector similarity: Could not convert argument to expected type');
+    }
   }
   if (numberType === null || metric === null || dimensions < 0)
     throw new SearchError('Missing mandatory parameter: a vector field needs TYPE, DIM and DISTANCE_METRIC');
   if (dimensions < 1 || dimensions > MAX_DIMENSIONS)
     throw new SearchError(`Bad arguments for vector similarity DIM: It must be from 1 to ${MAX_DIMENSIONS}`);
-  return { algorithm, numberType, dimensions, metric };
+  // As in Redis, 0 stands for the default.
+  const whole = (name: keyof typeof GRAPH_ATTRIBUTES): number =>
+    Math.min(Math.ceil(tuning[name]), 2 ** 31) || GRAPH_ATTRIBUTES[name];
+  const graph = {
+    links: whole('M'),
+    effort: whole('EF_CONSTRUCTION'),
+    searchEffort: whole('EF_RUNTIME'),
+    margin: tuning.EPSILON,
+  };
+  return { algorithm, numberType, dimensions, metric, graph: algorithm === 'HNSW' ? graph : null };
 }
 
 /** A path that a command keeps needs its `budget`. Throws SearchError if the path is wrong. */

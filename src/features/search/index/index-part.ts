@@ -16,6 +16,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { NUMBER_BYTES } from '../../vectors/distances.ts';
+import { MAX_LINKS } from '../../vectors/graph-layout.ts';
 import { VectorRows } from '../../vectors/vector-rows.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { Blocks } from './blocks.ts';
@@ -43,7 +44,7 @@ const LONG = { textBytes: 8192, terms: 1024 } as const;
  * About what the shared tables and trees take for each item. Memory rules count this, besides the blocks of documents
  * and terms.
  */
-const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 32 } as const;
+const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 32, link: 9 } as const;
 const WORK_PER_TEXT_BYTE = 16;
 const DRAFT_STEP = { textBytes: 1024, terms: 128 } as const;
 
@@ -449,6 +450,7 @@ export class IndexPart {
       if (field.vector === null) continue;
       const copy = docs.vectorOf(doc, field.number);
       bytes += SHARED_BYTES.vector + field.vector.dimensions + (copy && arena.blockBytes(copy));
+      bytes += SHARED_BYTES.link * Math.min(field.vector.graph?.links ?? 0, MAX_LINKS);
     }
     this.charge(rule, sign * bytes);
   }
@@ -498,9 +500,10 @@ export class IndexPart {
     bytes += tree.growthBytes(1) + this.numberTreesBytes(numbers);
     let largest = Math.max(slotsBytes, ownBytes, end, 2 ** 20);
     for (const [field, { length }] of vectors) {
-      const { dimensions } = this.index.fields[field].vector!;
-      bytes += VectorRows.createBytes(dimensions) + VectorRows.maxGrowthBytes(dimensions, end) + length * 8;
-      largest = Math.max(largest, length * 8);
+      const { dimensions, graph } = this.index.fields[field].vector!;
+      const rowsBytes = this.tools.rows.growthBytes(this.rowsOf(field), dimensions, graph?.links ?? 0, end);
+      bytes += VectorRows.createBytes(dimensions) + rowsBytes + length * 8;
+      largest = Math.max(largest, length * 8, rowsBytes);
     }
     return [bytes, Math.min(bytes, largest)];
   }
@@ -548,7 +551,7 @@ export class IndexPart {
       if (this.index.isJson)
         copies.push(field.number, this.copyOf(field, vector), vector.length / field.vector.dimensions);
       if (field.hasSeveralMatches) continue;
-      if (this.get(at) === 0) this.set(at, rows.create(vector.length, field.vector.metric));
+      if (this.get(at) === 0) this.set(at, rows.create(vector.length, field.vector.metric, field.vector.graph));
       rows.set(this.get(at), number, vector);
     }
     return copies;

@@ -15,6 +15,7 @@ import { MAX_RESULTS } from '../search-settings.ts';
 import type { QueryOptions } from './query-options.ts';
 import { QueryText } from './query-text.ts';
 import type { Node, Query, Scope, VectorQuery, WordNode } from './syntax.ts';
+import { tuneSearch } from './vector-options.ts';
 import { affixPattern, fuzzyPattern, type WordPattern, wildcardPattern } from './word-patterns.ts';
 
 /** A step looks up all terms of a query under the latch, and tests each document against all nodes. */
@@ -26,8 +27,6 @@ const MAX_DEPTH = 128;
 const MAX_VECTORS = 16;
 const MAX_WILDCARD_BYTES = 1024;
 const METERS: Readonly<Record<string, number | undefined>> = { m: 1, km: 1000, mi: 1609.34, ft: 0.3048 };
-/** These attributes tune an approximate search. An exact one has nothing to tune. */
-const VECTOR_HINTS = ['ef_runtime', 'epsilon', 'hybrid_policy', 'batch_size'];
 const NONE: Node = { kind: 'none' };
 
 /** Throws SearchError. */
@@ -439,7 +438,7 @@ class QueryParser {
     while (!text.takes(']')) {
       const [option, value] = [text.item().toLowerCase(), text.valueOf(text.item())];
       if (option === 'as') nearest.distanceName = unescaped(value);
-      else if (!VECTOR_HINTS.includes(option)) throw text.error(`unknown option ${shown(option)}`);
+      else if (!tuneSearch(nearest, option, value)) throw text.error(`unknown option ${shown(option)}`);
     }
     if (text.takes('=>')) {
       text.expect('{');
@@ -460,7 +459,8 @@ class QueryParser {
       text.takes(';');
       if (name === 'weight') weight = text.numberOf(item);
       else if (vector !== null && name === 'yield_distance_as') vector.distanceName = text.valueOf(item);
-      else if (vector === null || !VECTOR_HINTS.includes(name)) throw notSupported(`the attribute $${name}`);
+      else if (vector === null || !tuneSearch(vector, name, text.valueOf(item)))
+        throw notSupported(`the attribute $${name}`);
       if (!(weight >= 0 && weight <= 1e9)) throw text.error('invalid weight');
     }
     return weight;

@@ -7,7 +7,8 @@
  */
 
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
-import { SCAN_END, VectorScan } from '../../vectors/vector-scan.ts';
+import { Pace } from '../../vectors/pace.ts';
+import { VectorSearch } from '../../vectors/vector-search.ts';
 import { PHASE } from '../index/draft.ts';
 import type { IndexPart } from '../index/index-part.ts';
 import { PART } from '../index/part-layout.ts';
@@ -17,6 +18,7 @@ import { Binder, type Matcher } from './matchers.ts';
 import { checkComplete, currentPart, nextStep } from './open-part.ts';
 import { Scorer } from './scores.ts';
 import type { Node, Query, VectorQuery, VectorRangeNode } from './syntax.ts';
+import { effortOf } from './vector-options.ts';
 
 /** A step aims at this many candidates, from at most MAX_WINDOW numbers. */
 const CANDIDATES = 1024;
@@ -26,7 +28,7 @@ const MAX_CANDIDATES = 16_384;
 const MAX_STALE = 8;
 /** A true distance takes as long as the scan of this many rounded vectors. */
 const ROWS_PER_DISTANCE = 16;
-/** Estimates for VectorScan, in nanoseconds. */
+/** Estimates for VectorSearch, in nanoseconds. */
 const REINDEX_NANOS = 50_000;
 const HIT_NANOS = 2000;
 const MIN_SCAN_MICROS = 25;
@@ -82,7 +84,9 @@ export class ShardWalk {
   private readonly range: VectorRangeNode | null;
   /** The vector query whose scan can say where to look. */
   private readonly scanned: VectorQuery | null;
-  private scan: VectorScan | null = null;
+  private search: VectorSearch | null = null;
+  /** True if the vectors lead the way in this shard. Its first step decides. */
+  private scans: boolean | null = null;
   private matcher!: Matcher;
   /** PART.changes when `matcher` was bound. */
   private boundChanges = Number.NaN;
@@ -93,7 +97,7 @@ export class ShardWalk {
     this.call = call;
     this.query = query;
     this.sink = sink;
-    this.scorer = withScores ? new Scorer(query.filter, query.scoring, call.budget) : null;
+    this.scorer = withScores ? new Scorer(query.filter, query.scoring, call.index.language, call.budget) : null;
     this.range = query.nearest === null ? requiredRange(query.filter) : null;
     const vector = query.nearest ?? this.range;
     this.scanned = vector?.field.hasSeveralMatches === false ? vector : null;
@@ -113,6 +117,7 @@ export class ShardWalk {
     for (let shard = 0; shard < shards; shard++) {
       this.part = yield* currentPart(call, shard);
       this.boundChanges = Number.NaN;
+      this.scans = null;
       // Later numbers belong to documents that came after the query.
       const end = this.part.get(PART.end);
       const step = (from: number): number => call.timed(this.query.timeoutMs, () => this.step(from, end));
@@ -125,10 +130,10 @@ export class ShardWalk {
   private step(from: number, end: number): number {
     const { call, part, scanned, stale } = this;
     this.bind();
-    const scans = scanned !== null && this.matcher.size * ROWS_PER_DISTANCE > part.get(PART.documents);
+    this.scans ??= scanned !== null && this.matcher.size * ROWS_PER_DISTANCE > part.get(PART.documents);
     let next = from;
     if (stale.length > 0) this.refresh(stale.pop()!);
-    else next = scans ? this.scanVectors(scanned, from, end) : this.testCandidates(from, end);
+    else next = this.scans ? this.searchVectors(scanned!, end) : this.testCandidates(from, end);
     while (stale.length > 0 && !call.budget.needsPause()) this.refresh(stale.pop()!);
     this.sink.endStep(this);
     return next;
@@ -199,25 +204,35 @@ export class ShardWalk {
     return to;
   }
 
-  private scanVectors({ field, vector }: VectorQuery, from: number, end: number): number {
-    const { part, range, sink } = this;
-    const root = part.rowsOf(field.number);
+  /** The search has its own place, so this returns 0 until it is done. */
+  private searchVectors(query: VectorQuery, end: number): number {
+    const { call, part, range, sink } = this;
+    const { metric, graph } = query.field.vector!;
+    const root = part.rowsOf(query.field.number);
     if (root === 0) return end;
-    this.scan ??= new VectorScan(field.vector!.metric, vector);
-    const limit = (): number => range?.radius ?? sink.limit;
+    const margin = range === null ? 0 : (range.margin ?? graph?.margin);
+    this.search ??= new VectorSearch(metric, query.vector, { effort: effortOf(query), margin, budget: call.budget });
     const found: { row: number; bound: number }[] = [];
-    const beganMs = this.call.uptimeMs();
-    const next = this.scan.step(part.tools.rows, root, from, scanMicros, {
-      limit: limit(),
-      visit: (row, bound) => {
+    const visitor = {
+      get limit(): number {
+        return range?.radius ?? sink.limit;
+      },
+      visit: (row: number, bound: number): number => {
         found.push({ row, bound: Number.isNaN(bound) ? -Number.MAX_VALUE : bound });
         return this.isStale(part.documentAt(row)) ? REINDEX_NANOS : HIT_NANOS;
       },
-    });
-    // The most promising rows come first and lower the limit, so most of the others need no true distance.
-    for (const { row, bound } of found.sort((a, b) => a.bound - b.bound)) if (bound <= limit()) this.consider(row);
+      // The most promising rows come first and lower the limit, so most of the others need no true distance.
+      settle: (): void => {
+        for (const { row, bound } of found.sort((a, b) => a.bound - b.bound))
+          if (bound <= visitor.limit) this.consider(row);
+        found.length = 0;
+      },
+    };
+    const beganMs = call.uptimeMs();
+    const isDone = this.search.step(part.tools.rows, root, new Pace(scanMicros), visitor);
+    visitor.settle();
     const factor = this.call.uptimeMs() - beganMs > 2 * STEP_MS ? 0.5 : 1.25;
     scanMicros = Math.min(STEP_MS * 1000, Math.max(MIN_SCAN_MICROS, scanMicros * factor));
-    return next === SCAN_END ? end : next;
+    return isDone ? end : 0;
   }
 }

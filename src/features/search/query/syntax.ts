@@ -29,6 +29,10 @@ export interface VectorQuery {
   readonly vector: Float64Array;
   /** The name of the distance in replies, or null. */
   distanceName: string | null;
+  /** What the query says in place of EF_RUNTIME and EPSILON of the field, and whether it wants a scan. */
+  effort?: number;
+  margin?: number;
+  isExact?: boolean;
 }
 
 export interface VectorRangeNode extends VectorQuery {

@@ -11,8 +11,11 @@ import {
 } from '../../../../src/features/vectors/distances.ts';
 import { KERNEL_BASE64, Kernel, threadKernel, type WebAssemblyApi } from '../../../../src/features/vectors/kernel.ts';
 import { Nearest } from '../../../../src/features/vectors/nearest.ts';
+import { Pace } from '../../../../src/features/vectors/pace.ts';
 import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
-import { SCAN_END, VectorScan } from '../../../../src/features/vectors/vector-scan.ts';
+import { EXACT, VectorSearch } from '../../../../src/features/vectors/vector-search.ts';
+import { budgetWith } from '../../../support/budgets.ts';
+import { randomNumbers } from './graph-checks.ts';
 
 const arena = new Arena(createArenaMemory(1 << 26));
 const rows = new VectorRows(arena);
@@ -24,12 +27,7 @@ const withoutAddressSpace = new Kernel({
   },
 } as unknown as WebAssemblyApi);
 
-let state = 1;
-/** Returns a number in [-1, 1), the same ones in each run. */
-function random(): number {
-  state = (Math.imul(state, 1664525) + 1013904223) | 0;
-  return state / 2 ** 31;
-}
+const random = randomNumbers();
 const pick = <T>(list: readonly T[]): T => list[Math.floor(((random() + 1) / 2) * list.length)];
 const vectorOf = (dimensions: number, number: (i: number) => number) =>
   Float64Array.from({ length: dimensions }, (_, i) => number(i));
@@ -71,7 +69,7 @@ function release({ root }: Table): void {
 }
 
 function search(table: Table, query: Float64Array, count: number, kernel: Kernel) {
-  const scan = new VectorScan(table.metric, query, kernel);
+  const scan = new VectorSearch(table.metric, query, { effort: EXACT, budget: budgetWith(), kernel });
   const best = new Nearest<{ distance: number; row: number }>(count, (a, b) => b.row - a.row);
   let visits = 0;
   const visitor = {
@@ -84,7 +82,7 @@ function search(table: Table, query: Float64Array, count: number, kernel: Kernel
       return 0;
     },
   };
-  for (let row = 0; row !== SCAN_END; ) row = scan.step(rows, table.root, row, pick([0, 5, 500]), visitor);
+  while (!scan.step(rows, table.root, new Pace(pick([0, 5, 500])), visitor));
   return { hits: Array.from({ length: best.size }, () => best.takeFarthest()!).reverse(), visits };
 }
 
@@ -162,7 +160,7 @@ describe('rows', () => {
     const table = fill('L2', 100, 0, SHAPES.even);
     const numbers = [0, 1, 5, 127, 128, 100_000, 700];
     for (const row of numbers) {
-      const [before, growth] = [arena.liveBytes(), VectorRows.maxGrowthBytes(100, row)];
+      const [before, growth] = [arena.liveBytes(), rows.growthBytes(table.root, 100, 0, row)];
       put(table, row, SHAPES.even(100));
       expect(arena.liveBytes() - before).toBeLessThanOrEqual(growth * 1.25);
     }

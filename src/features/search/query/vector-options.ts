@@ -1,0 +1,34 @@
+/** The options of KNN and VECTOR_RANGE that say how a graph is searched. */
+import { EXACT } from '../../vectors/vector-search.ts';
+import { SearchError, shown } from '../search-error.ts';
+import { numberOf } from '../words.ts';
+import type { VectorQuery } from './syntax.ts';
+
+/** Applies an option, whose name is in lower case. Returns false if it is none of these. Throws SearchError. */
+export function tuneSearch(query: VectorQuery, name: string, value: string): boolean {
+  const check = (isValid: boolean): void => {
+    if (!isValid)
+      throw new SearchError(
+        `Error parsing vector similarity parameters: Invalid value ${shown(value)} of ${name.toUpperCase()}`,
+      );
+  };
+  const number = numberOf(value);
+  if (name === 'ef_runtime' || name === 'batch_size') {
+    check(Number.isInteger(number) && number > 0);
+    // Both say how many candidates the graph is asked for at first.
+    query.effort = Math.max(query.effort ?? 0, number);
+  } else if (name === 'epsilon') {
+    check(number > 0);
+    query.margin = number;
+  } else if (name === 'hybrid_policy') {
+    check(/^(adhoc_bf|batches)$/i.test(value));
+    query.isExact = value.toLowerCase() === 'adhoc_bf';
+  } else return false;
+  return true;
+}
+
+/** Returns the effort of a VectorSearch. */
+export function effortOf({ field, effort, isExact }: VectorQuery): number {
+  const { graph } = field.vector!;
+  return graph === null || isExact === true ? EXACT : (effort ?? graph.searchEffort);
+}

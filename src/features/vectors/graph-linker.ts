@@ -1,0 +1,288 @@
+/**
+ * Gives pending rows their links, and new ones to rows that have lost many. It allocates nothing in the arena and
+ * changes one link at a time, so several threads can do it side by side under a shared latch, beside searches.
+ */
+import { GRAPH, GROUP_ROWS, levelOf, MAX_LINKS, rowOfLink } from './graph-layout.ts';
+import { GraphWalk, type Neighbours, passingWidth } from './graph-walk.ts';
+import { type Kernel, SLOT, threadKernel } from './kernel.ts';
+import { OpenGraph } from './open-graph.ts';
+import type { Pace } from './pace.ts';
+import { RowDistances } from './row-distances.ts';
+import type { VectorRows } from './vector-rows.ts';
+
+/** A row is linked again when this share of one of its lists is stale. */
+const MAX_STALE_SHARE = 1 / 3;
+/** A full list is cut to this share, so that the next links find room. */
+const PRUNED_SHARE = 7 / 8;
+/**
+ * A row stays loose if this many of its nearest rows, or half of M, look the same after rounding. More of them would
+ * fill each other's lists, so that no walk could leave them or reach them all.
+ */
+const MAX_TWINS = 8;
+const GROUPS_PER_LOOK = 1024;
+const NANOS = { look: 2000, job: 5000 } as const;
+
+type Work<Result = void> = Generator<void, Result, void>;
+
+const measured = { rows: new Int32Array(2 * MAX_LINKS + 1), distances: new Float64Array(2 * MAX_LINKS + 1) };
+
+/**
+ * One thread's work on the graphs of one arena. It can pause every few microseconds, and keeps only links meanwhile. A
+ * row that it has begun is taken, so no other thread would finish that.
+ */
+export class GraphLinker {
+  /** The backlog of all graphs when it last looked (OpenGraph.backlog). */
+  backlog = 0;
+  private readonly rows: VectorRows;
+  private readonly kernel: Kernel;
+  private readonly walk = new GraphWalk();
+  /** The work on the graph with this identity, or null. It returns false if it has found nothing to do. */
+  private job: Work<boolean> | null = null;
+  private identity = -1;
+  /** The jobs that have found nothing since the last that has, because other threads had taken the rest. */
+  private idleJobs = 0;
+  /** The link to the row that the job works on, or 0, and the bytes of that row. */
+  private subject = 0;
+  private origin: Buffer | null = null;
+  private graph!: OpenGraph;
+  private space!: RowDistances;
+  private pace!: Pace;
+
+  constructor(rows: VectorRows, kernel: Kernel = threadKernel()) {
+    this.rows = rows;
+    this.kernel = kernel;
+  }
+
+  /** True while it has begun something that only it can finish. */
+  get isBusy(): boolean {
+    return this.job !== null;
+  }
+
+  /**
+   * Works until the step is over, and returns false if nothing is left that it could do. Without `beginsMore` it only
+   * finishes what it has begun. The latch must be held or shared, and no operation may be open.
+   */
+  step(pace: Pace, beginsMore = true): boolean {
+    this.pace = pace;
+    if (this.job !== null && !this.reopen()) this.job = null;
+    do {
+      if (this.job === null && !(beginsMore && this.begin())) return false;
+      const result = this.job!.next();
+      if (result.done !== true) return true;
+      this.job = null;
+      this.idleJobs = result.value ? 0 : this.idleJobs + 1;
+    } while (!pace.isOver(NANOS.job));
+    return true;
+  }
+
+  private *graphs(): Generator<OpenGraph> {
+    const { arena, graphs } = this.rows;
+    for (let graph = arena.anchor; graph !== 0; graph = graphs.word(graph, GRAPH.next))
+      yield new OpenGraph(arena, graph);
+  }
+
+  /** Begins a job in the next graph with a backlog. Returns false if there is none in which it could find work. */
+  private begin(): boolean {
+    const waiting = [...this.graphs()].filter(({ backlog }) => backlog > 0);
+    this.backlog = waiting.reduce((sum, { backlog }) => sum + backlog, 0);
+    if (this.idleJobs >= waiting.length) {
+      this.idleJobs = 0;
+      return false;
+    }
+    const graph = waiting[(waiting.findIndex(({ identity }) => identity === this.identity) + 1) % waiting.length];
+    if (graph.identity !== this.identity) this.space = new RowDistances(this.kernel, this.rows, graph.get(GRAPH.table));
+    this.identity = graph.identity;
+    this.subject = 0;
+    this.open(graph);
+    this.job = this.doSomething();
+    return true;
+  }
+
+  /** Returns false if the graph of the job is gone. */
+  private reopen(): boolean {
+    const graph = this.graphs().find(({ identity }) => identity === this.identity);
+    if (graph === undefined) return false;
+    this.open(graph);
+    if (this.subject !== 0) this.space.put(SLOT.origin, this.origin!);
+    return true;
+  }
+
+  private open(graph: OpenGraph): void {
+    this.graph = graph;
+    this.space.open(graph.get(GRAPH.table));
+    this.walk.open(graph, this.space);
+  }
+
+  /** The sweep comes first, because new rows find their neighbours by the links of the old ones. */
+  private *doSomething(): Work<boolean> {
+    const swept = this.graph.takeSweptGroup();
+    if (swept >= 0) {
+      for (let row = swept * GROUP_ROWS; row < (swept + 1) * GROUP_ROWS; row++)
+        if (this.graph.isLinked(row) && this.hasLostMuch(row)) yield* this.linkWhileWanted(row, false);
+      return true;
+    }
+    for (let looked = 0, first = this.graph.get(GRAPH.cursor); looked < this.graph.groups; ) {
+      const row = this.graph.takeRowIn((first + looked) % this.graph.groups);
+      if (row >= 0) {
+        yield* this.linkWhileWanted(row, true);
+        return true;
+      }
+      if (++looked % GROUPS_PER_LOOK === 0 && this.pace.isOver(NANOS.look)) yield;
+    }
+    return false;
+  }
+
+  private hasLostMuch(row: number): boolean {
+    const { graph } = this;
+    for (let layer = levelOf(row); layer >= 0; layer--) {
+      let [all, stale] = [0, 0];
+      for (let at = graph.openList(row, layer), end = at + graph.listSize(layer); at < end; at++) {
+        const link = graph.list[at];
+        if (link !== 0) all++;
+        if (link !== 0 && !graph.isCurrent(link)) stale++;
+      }
+      if (stale > 0 && stale >= all * MAX_STALE_SHARE) return true;
+    }
+    return false;
+  }
+
+  /** Links a row, and gives up if it is written or removed during a pause. */
+  private *linkWhileWanted(row: number, isNew: boolean): Work {
+    this.subject = this.graph.linkTo(row);
+    this.space.load(SLOT.origin, row);
+    this.origin = this.space.copyOf(SLOT.origin);
+    for (const _ of this.link(row, isNew)) {
+      yield;
+      if (!this.graph.isCurrent(this.subject) || (isNew && !this.graph.isTaken(row))) break;
+    }
+    this.subject = 0;
+  }
+
+  private *link(row: number, isNew: boolean): Work {
+    let chosen = this.space.isMeasurable(SLOT.origin) ? yield* this.findNeighbours(row, isNew) : null;
+    while (isNew && chosen?.[0].length === 0) {
+      for (let layer = levelOf(row); layer >= 0; layer--) this.dropLinks(row, layer, () => true);
+      if (this.graph.setFirst(row)) return;
+      yield;
+      chosen = yield* this.findNeighbours(row, isNew);
+    }
+    if (chosen === null) return this.graph.setLoose(row);
+    for (let layer = levelOf(row); layer >= 0; layer--)
+      this.dropLinks(row, layer, (link) => isNew || !this.graph.isCurrent(link));
+    // Its own lists come first, so that a walk which reaches the row can go on from there.
+    for (const [layer, links] of chosen.entries())
+      for (const link of links)
+        if (!this.tryLink(this.subject, link, layer)) yield* this.prune(this.subject, link, layer);
+    for (const [layer, links] of chosen.entries())
+      for (const link of links)
+        if (!this.tryLink(link, this.subject, layer)) yield* this.prune(link, this.subject, layer);
+    if (isNew) this.graph.setLinked(row);
+  }
+
+  /** Returns the links that a row should have, by layer, or null if a new row must stay loose. */
+  private *findNeighbours(row: number, isNew: boolean): Work<number[][] | null> {
+    const { walk } = this;
+    const level = levelOf(row);
+    const effort = this.graph.get(GRAPH.effort);
+    const chosen: number[][] = Array.from({ length: level + 1 }, () => []);
+    let near: Neighbours = { links: [], distances: [] };
+    for (let layer = this.graph.topLayer(); layer >= 0; layer--) {
+      walk.enter(layer, layer > level ? passingWidth(layer, effort) : effort, near);
+      while (!walk.advance(this.pace)) yield;
+      near = walk.takeBest();
+      if (layer === 0 && isNew && this.hasManyTwins(near)) return null;
+      if (layer <= level) chosen[layer] = yield* this.choose(near, this.graph.links, this.subject);
+    }
+    return chosen;
+  }
+
+  private hasManyTwins({ links }: Neighbours): boolean {
+    const count = Math.min(MAX_TWINS, this.graph.links >> 1);
+    return (
+      links.length >= count &&
+      links.slice(0, count).every((link) => this.load(SLOT.other, link) && this.space.areTwins(SLOT.origin, SLOT.other))
+    );
+  }
+
+  /** Returns false if the link is stale. */
+  private load(slot: number, link: number): boolean {
+    if (!this.graph.isCurrent(link)) return false;
+    this.space.load(slot, rowOfLink(link));
+    return true;
+  }
+
+  /**
+   * Returns up to `count` neighbours of the row `own`, the nearest first. One that is nearer to a chosen one than to
+   * that row is left out, because a walk gets there anyway. So the links point in all directions.
+   */
+  private *choose({ links, distances }: Neighbours, count: number, own: number): Work<number[]> {
+    const { space } = this;
+    let kept: number[] = [];
+    for (let i = 0; i < links.length && kept.length < count; i++) {
+      if (rowOfLink(links[i]) === rowOfLink(own) || !this.load(SLOT.kept + kept.length, links[i])) continue;
+      const passed = this.countFarther(kept.length, distances[i]);
+      if (passed === kept.length) kept.push(links[i]);
+      if (!this.pace.isOver((passed + 1) * space.nanos)) continue;
+      yield;
+      kept = kept.filter((link) => this.graph.isCurrent(link));
+      for (const [slot, link] of kept.entries()) this.load(SLOT.kept + slot, link);
+    }
+    return kept;
+  }
+
+  /**
+   * Returns how many of the `kept` rows come before the first that is nearer than `distance` to the row behind them.
+   */
+  private countFarther(kept: number, distance: number): number {
+    let passed = 0;
+    while (passed < kept && this.space.between(SLOT.kept + passed, SLOT.kept + kept) >= distance) passed++;
+    return passed;
+  }
+
+  /** Puts a link into a list, best in the place of a stale one. Returns false if the list is full. */
+  private tryLink(from: number, to: number, layer: number): boolean {
+    const { graph } = this;
+    if (!graph.isCurrent(from)) return true;
+    const start = graph.openList(rowOfLink(from), layer);
+    const { list } = graph;
+    for (;;) {
+      let [place, old] = [-1, 0];
+      for (let at = start, end = start + graph.listSize(layer); at < end; at++) {
+        const link = list[at];
+        if (link === to) return true;
+        if (link === 0 ? place < 0 : old === 0 && !graph.isCurrent(link)) [place, old] = [at, link];
+      }
+      if (place < 0) return false;
+      if (Atomics.compareExchange(list, place, old, to) === old) return true;
+    }
+  }
+
+  /** Chooses anew among the links of a full list and the link `to`. */
+  private *prune(from: number, to: number, layer: number): Work {
+    const links = this.graph.linksOf(rowOfLink(from), layer);
+    if (this.graph.isCurrent(to)) links.push(to);
+    const count = Math.ceil(this.graph.listSize(layer) * PRUNED_SHARE);
+    const kept = yield* this.choose(this.byDistance(from, links), count, from);
+    if (!this.graph.isCurrent(from)) return;
+    this.dropLinks(rowOfLink(from), layer, (link) => links.includes(link) && !kept.includes(link));
+    if (kept.includes(to)) this.tryLink(from, to, layer);
+  }
+
+  private byDistance(from: number, links: readonly number[]): Neighbours {
+    const { rows, distances } = measured;
+    for (let i = 0; i < links.length; i++) rows[i] = rowOfLink(links[i]);
+    this.load(SLOT.kept, from);
+    this.space.measure(SLOT.kept, rows, links.length, distances);
+    const order = links.map((_, i) => i).sort((a, b) => distances[a] - distances[b]);
+    return { links: order.map((i) => links[i]), distances: order.map((i) => distances[i]) };
+  }
+
+  /** A link that another thread has just put into the place of a dropped one stays. */
+  private dropLinks(row: number, layer: number, isDropped: (link: number) => boolean): void {
+    const { graph } = this;
+    for (let at = graph.openList(row, layer), end = at + graph.listSize(layer); at < end; at++) {
+      const link = graph.list[at];
+      if (link !== 0 && isDropped(link)) Atomics.compareExchange(graph.list, at, link, 0);
+    }
+  }
+}

@@ -1,0 +1,92 @@
+/** A worker's part in linking the graphs of all shards, between the commands of its clients. */
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
+import type { WorkerPart } from '../../server/worker/worker-part.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { GraphLinker } from './graph-linker.ts';
+import { Pace } from './pace.ts';
+import { VectorRows } from './vector-rows.ts';
+
+const CHECK_MS = 100;
+/**
+ * A slice is as long as the rest of the event loop has taken since the last one, within these limits. So clients with
+ * little to do wait little, and clients with much to do leave half of the time.
+ */
+const SLICE_MS = { min: 0.15, max: 1 } as const;
+/** A thread takes a tenth of a second to start, and this many rows take a second or more. */
+const ROWS_PER_WORKER = 4096;
+
+/** Returns the part for the graphs in one arena of each shard. `what` names their owners in the name of the task. */
+export function graphUpkeep(worker: WorkerThread, what: string, arenaOf: (ks: Keyspace) => Arena): WorkerPart {
+  const upkeep = new GraphUpkeep(worker, worker.access.spaces.map(arenaOf));
+  return {
+    tasks: [{ name: `link the graphs of ${what}`, everyMs: CHECK_MS, run: () => upkeep.check() }],
+    isIdle: () => upkeep.isIdle,
+  };
+}
+
+class GraphUpkeep {
+  private readonly worker: WorkerThread;
+  private readonly arenas: readonly Arena[];
+  private readonly linkers = new Map<number, GraphLinker>();
+  /** The shards that may have work. The first has its turn until the next check, so its rows stay in the cache. */
+  private shards: number[] = [];
+  private checks: number;
+  private isScheduled = false;
+  private lastEndMs = 0;
+
+  constructor(worker: WorkerThread, arenas: readonly Arena[]) {
+    this.worker = worker;
+    this.arenas = arenas;
+    this.checks = worker.start.worker;
+  }
+
+  get isIdle(): boolean {
+    return this.linkers.values().every((linker) => !linker.isBusy);
+  }
+
+  check(): void {
+    const { arenas, linkers, worker } = this;
+    if (linkers.size === 0 && arenas.every(({ anchor }) => anchor === 0)) return;
+    let backlog = 0;
+    for (const shard of this.shards) backlog += linkers.get(shard)?.backlog ?? 0;
+    const workers = Math.ceil(backlog / ROWS_PER_WORKER);
+    if (workers > worker.access.owners.inService) worker.control.send({ kind: 'workers-wanted', workers });
+    for (const [shard, linker] of linkers) if (arenas[shard].anchor === 0 && !linker.isBusy) linkers.delete(shard);
+    const first = this.checks++;
+    this.shards = arenas
+      .map((_, i) => (first + i) % arenas.length)
+      .filter((shard) => arenas[shard].anchor !== 0 || linkers.has(shard));
+    if (!this.isScheduled) this.run();
+  }
+
+  private readonly run = (): void => {
+    const { host } = this.worker;
+    const { uptimeMs } = host.clock;
+    const beganMs = uptimeMs();
+    const endMs = beganMs + Math.min(SLICE_MS.max, Math.max(SLICE_MS.min, beganMs - this.lastEndMs));
+    while (this.shards.length > 0 && !this.step(this.shards[0], endMs)) this.shards.shift();
+    this.lastEndMs = uptimeMs();
+    this.isScheduled = this.shards.length > 0;
+    if (!this.isScheduled) return;
+    // A graph is no reason for a program to go on.
+    if (host.letsProcessEnd === true) host.after(1, this.run).unref();
+    else host.soon(this.run);
+  };
+
+  /** Works in a shard until `endMs`, or until another thread wants its latch. Returns true if there is more to do. */
+  private step(shard: number, endMs: number): boolean {
+    const { access, executor, host, start } = this.worker;
+    const latch = access.latches[shard];
+    let linker = this.linkers.get(shard);
+    if (!latch.shareSpin(SPIN_MICROS)) return linker !== undefined && linker.backlog > 0;
+    const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
+    if (linker === undefined) this.linkers.set(shard, (linker = new GraphLinker(new VectorRows(this.arenas[shard]))));
+    const pace = new Pace(SLICE_MS.max * 1000, () => latch.isSought() || host.clock.uptimeMs() >= endMs);
+    const hasMore = !isLoading && linker.step(pace, start.worker < access.owners.inService);
+    latch.release();
+    return hasMore;
+  }
+}

@@ -1,0 +1,213 @@
+/** Finds the rows of a graph that are nearest to the one in SLOT.origin, layer by layer and in steps. */
+import { GROUP_ROWS, MAX_LINKS, rowOfLink } from './graph-layout.ts';
+import { SLOT } from './kernel.ts';
+import type { OpenGraph } from './open-graph.ts';
+import type { Pace } from './pace.ts';
+import type { RowDistances } from './row-distances.ts';
+
+/** What a walk keeps for each row that it has met, with the room that its arrays leave. */
+export const BYTES_PER_MET_ROW = 48;
+const MIN_PASSING_WIDTH = 4;
+const FIRST_CAPACITY = 256;
+const NANOS_PER_LIST = 300;
+
+/** Links with their distances from one row, the nearest first. */
+export interface Neighbours {
+  readonly links: number[];
+  readonly distances: number[];
+}
+
+/**
+ * Returns the width in a layer that only leads to the next, for a walk of `width`. Between clusters the distances show
+ * no way, so a walk that follows only the best row would often end in the wrong one.
+ */
+export function passingWidth(layer: number, width: number): number {
+  return Math.max(MIN_PASSING_WIDTH, Math.ceil(width / 6 ** layer));
+}
+
+function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numbers): Numbers {
+  const longer = new (numbers.constructor as new (length: number) => Numbers)(2 * numbers.length);
+  longer.set(numbers);
+  return longer;
+}
+
+/** A heap of numbers by their keys, the least first. Unlike BestItems it needs no object for an item. */
+class Heap {
+  size = 0;
+  keys = new Float64Array(FIRST_CAPACITY);
+  items = new Int32Array(FIRST_CAPACITY);
+
+  push(key: number, item: number): void {
+    if (this.size === this.keys.length) [this.keys, this.items] = [doubled(this.keys), doubled(this.items)];
+    const { keys, items } = this;
+    let at = this.size++;
+    for (let parent = (at - 1) >> 1; at > 0 && keys[parent] > key; at = parent, parent = (at - 1) >> 1) {
+      keys[at] = keys[parent];
+      items[at] = items[parent];
+    }
+    keys[at] = key;
+    items[at] = item;
+  }
+
+  replaceFirst(key: number, item: number): void {
+    const { keys, items, size } = this;
+    let at = 0;
+    for (let child = 1; child < size; at = child, child = 2 * at + 1) {
+      if (child + 1 < size) child += +(keys[child + 1] < keys[child]);
+      if (keys[child] >= key) break;
+      keys[at] = keys[child];
+      items[at] = items[child];
+    }
+    keys[at] = key;
+    items[at] = item;
+  }
+
+  pop(): number {
+    const item = this.items[0];
+    this.size--;
+    this.replaceFirst(this.keys[this.size], this.items[this.size]);
+    return item;
+  }
+}
+
+/** A bit for each row that `marker` has met. The walks of a thread share them, and take turns between their steps. */
+let marks = new Int32Array(0);
+let marker: GraphWalk | null = null;
+/** The new rows of one list. */
+const fresh = {
+  links: new Int32Array(2 * MAX_LINKS),
+  rows: new Int32Array(2 * MAX_LINKS),
+  distances: new Float64Array(2 * MAX_LINKS),
+};
+
+/** It keeps only links between steps, so the graph may change. Each step begins with `open`. */
+export class GraphWalk {
+  private graph!: OpenGraph;
+  private space!: RowDistances;
+  private layer = 0;
+  private width = 0;
+  /** The rows that it has met in this layer. The link of one whose list it has read is negated. */
+  private met = 0;
+  private links = new Int32Array(FIRST_CAPACITY);
+  private distances = new Float64Array(FIRST_CAPACITY);
+  /** Both have indexes of met rows: those whose lists are to be read, and the best `width`, by negated distance. */
+  private readonly unread = new Heap();
+  private readonly best = new Heap();
+
+  get capacity(): number {
+    return this.links.length;
+  }
+
+  open(graph: OpenGraph, space: RowDistances): void {
+    this.graph = graph;
+    this.space = space;
+    const words = Math.ceil((graph.groups * GROUP_ROWS) / 32);
+    if (marks.length < words) [marks, marker] = [new Int32Array(2 * words), null];
+    if (marker === this) return;
+    marker?.unmark();
+    marker = this;
+    for (let i = 0; i < this.met; i++) mark(rowOfLink(Math.abs(this.links[i])));
+  }
+
+  /** Forgets all rows. */
+  clear(): void {
+    if (marker === this) this.unmark();
+    this.met = this.unread.size = this.best.size = 0;
+  }
+
+  private unmark(): void {
+    for (let i = 0; i < this.met; i++) marks[rowOfLink(Math.abs(this.links[i])) >> 5] = 0;
+  }
+
+  /**
+   * Begins a layer, from the best rows of the one above and from its own first row. That one also leads out of a part
+   * of the graph that removals have cut off.
+   */
+  enter(layer: number, width: number, from: Neighbours): void {
+    this.clear();
+    this.layer = layer;
+    this.width = width;
+    for (const [i, link] of from.links.entries()) if (mark(rowOfLink(link))) this.add(link, from.distances[i]);
+    const first = layer === 0 || this.met === 0 ? this.graph.firstLinked(layer) : -1;
+    if (first < 0 || !mark(first)) return;
+    this.space.load(SLOT.other, first);
+    this.add(this.graph.linkTo(first), this.space.between(SLOT.origin, SLOT.other));
+  }
+
+  /** Lets `advance` go on in this layer until it has the best `width` rows. */
+  widen(width: number): void {
+    this.width = width;
+    this.unread.size = this.best.size = 0;
+    for (let i = 0; i < this.met; i++) this.offer(i);
+  }
+
+  /** Reads lists until none is left that can lead to better rows. Returns false if the step ends before. */
+  advance(pace: Pace): boolean {
+    const { unread, best } = this;
+    while (unread.size > 0 && !(best.size === this.width && unread.keys[0] > -best.keys[0])) {
+      const index = unread.pop();
+      const link = this.links[index];
+      this.links[index] = -link;
+      const count = this.graph.isCurrent(link) ? this.readList(rowOfLink(link)) : 0;
+      if (pace.isOver(NANOS_PER_LIST + count * this.space.nanos)) return false;
+    }
+    return true;
+  }
+
+  /** Returns the best rows. Only `widen` or `enter` may follow. */
+  takeBest(): Neighbours {
+    const links: number[] = [];
+    const distances: number[] = [];
+    while (this.best.size > 0) {
+      const index = this.best.pop();
+      links.push(Math.abs(this.links[index]));
+      distances.push(this.distances[index]);
+    }
+    return { links: links.reverse(), distances: distances.reverse() };
+  }
+
+  /** Meets the rows that a row links to, and returns how many of them are new. */
+  private readList(from: number): number {
+    const { graph, layer } = this;
+    const { links, rows, distances } = fresh;
+    const start = graph.openList(from, layer);
+    const { list } = graph;
+    const bits = marks;
+    let count = 0;
+    for (let at = start, end = start + graph.listSize(layer); at < end; at++) {
+      const link = list[at];
+      if (link === 0) continue;
+      const row = rowOfLink(link);
+      if ((bits[row >> 5] & (1 << row)) !== 0 || graph.linkTo(row) !== link) continue;
+      bits[row >> 5] |= 1 << row;
+      links[count] = link;
+      rows[count++] = row;
+    }
+    this.space.measure(SLOT.origin, rows, count, distances);
+    for (let i = 0; i < count; i++) this.add(links[i], distances[i]);
+    return count;
+  }
+
+  private add(link: number, distance: number): void {
+    if (this.met === this.links.length) [this.links, this.distances] = [doubled(this.links), doubled(this.distances)];
+    this.links[this.met] = link;
+    this.distances[this.met] = distance;
+    this.offer(this.met++);
+  }
+
+  private offer(index: number): void {
+    const { best } = this;
+    const distance = this.distances[index];
+    if (best.size < this.width) best.push(-distance, index);
+    else if (-distance > best.keys[0]) best.replaceFirst(-distance, index);
+    else return;
+    if (this.links[index] > 0) this.unread.push(distance, index);
+  }
+}
+
+/** Marks a row, and returns false if it was marked already. */
+function mark(row: number): boolean {
+  const word = marks[row >> 5];
+  marks[row >> 5] = word | (1 << row);
+  return (word & (1 << row)) === 0;
+}

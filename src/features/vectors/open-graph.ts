@@ -1,0 +1,203 @@
+/**
+ * A graph during one step (graph-layout.ts). The latch may be shared, so other threads can change links and take rows
+ * meanwhile. Nothing else changes: no row comes or goes, and no block moves.
+ */
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import {
+  ALL_ROWS,
+  GRAPH,
+  GROUP,
+  GROUP_ROWS,
+  GROUP_SHIFT,
+  GROUP_WORDS,
+  MAX_LEVEL,
+  rowInLayer,
+  rowOfLink,
+} from './graph-layout.ts';
+
+const lowestBit = (mask: number): number => 31 - Math.clz32(mask & -mask);
+
+/** It must not be used after the latch is released. */
+export class OpenGraph {
+  readonly links: number;
+  readonly groups: number;
+  /** The words of the list that `openList` has found. */
+  list: Int32Array;
+  private readonly arena: Arena;
+  private readonly own: Int32Array;
+  private readonly ownAt: number;
+  private readonly directory: Int32Array;
+  private readonly directoryAt: number;
+
+  constructor(arena: Arena, graph: number) {
+    this.arena = arena;
+    this.list = this.own = arena.i32[graph >>> SEGMENT_SHIFT];
+    this.ownAt = (graph & OFFSET_MASK) << 2;
+    this.links = this.get(GRAPH.links);
+    this.groups = this.get(GRAPH.groups);
+    const directory = this.get(GRAPH.directory);
+    this.directory = arena.i32[directory >>> SEGMENT_SHIFT];
+    this.directoryAt = (directory & OFFSET_MASK) << 2;
+  }
+
+  /** Returns one of the words of GRAPH. */
+  get(word: number): number {
+    return this.own[this.ownAt + word];
+  }
+
+  /** A number that no other graph of the process has. */
+  get identity(): number {
+    return this.get(GRAPH.thread) * 2 ** 32 + (this.get(GRAPH.serial) >>> 0);
+  }
+
+  get linked(): number {
+    return this.get(GRAPH.rows) - this.get(GRAPH.pending);
+  }
+
+  /** About the number of rows that wait for links, or for a look at those they have. It is 0 if nothing is to do. */
+  get backlog(): number {
+    const unswept = Math.min(this.linked, Math.max(0, this.get(GRAPH.sweepLeft)) * GROUP_ROWS);
+    return this.get(GRAPH.pending) - this.get(GRAPH.loose) + unswept;
+  }
+
+  // ---- rows
+
+  private entryOf(row: number): number {
+    return this.directoryAt + (row >> GROUP_SHIFT) * GROUP_WORDS;
+  }
+
+  /** Returns the link to a row as it is now, or 0 if the row is absent. */
+  linkTo(row: number): number {
+    const at = this.entryOf(row);
+    const place = row & (GROUP_ROWS - 1);
+    if (((this.directory[at + GROUP.present] >> place) & 1) === 0) return 0;
+    return ((row + 1) << 2) | ((this.directory[at + GROUP.generations] >> (2 * place)) & 3);
+  }
+
+  /** Returns false if a link other than 0 is stale. */
+  isCurrent(link: number): boolean {
+    return this.linkTo(rowOfLink(link)) === link;
+  }
+
+  /** The atomic load comes before the reads of the links that the row has got (rule "plain accesses keep no order"). */
+  private linkedIn(group: number): number {
+    const at = this.directoryAt + group * GROUP_WORDS;
+    return this.directory[at + GROUP.present] & ~Atomics.load(this.directory, at + GROUP.pending) & ALL_ROWS;
+  }
+
+  isLinked(row: number): boolean {
+    const group = row >> GROUP_SHIFT;
+    return group < this.groups && ((this.linkedIn(group) >> (row & (GROUP_ROWS - 1))) & 1) !== 0;
+  }
+
+  /** Returns the first linked row of a layer, or -1. */
+  firstLinked(layer: number): number {
+    if (layer === 0) {
+      for (let group = 0; group < this.groups; group++) {
+        const linked = this.linkedIn(group);
+        if (linked !== 0) return group * GROUP_ROWS + lowestBit(linked);
+      }
+      return -1;
+    }
+    for (let index = 0; index * GROUP_ROWS ** (layer - 1) < this.groups; index++)
+      if (this.isLinked(rowInLayer(layer, index))) return rowInLayer(layer, index);
+    return -1;
+  }
+
+  /** Returns the highest layer that has a linked row, or -1. */
+  topLayer(): number {
+    let layer = this.linked === 0 ? -1 : MAX_LEVEL;
+    while (layer >= 0 && this.firstLinked(layer) < 0) layer--;
+    return layer;
+  }
+
+  /** Returns the first row from `row` on that is pending, or with `isPending` false the first that is not, or `end`. */
+  nextRow(row: number, end: number, isPending: boolean): number {
+    const flip = isPending ? 0 : ALL_ROWS;
+    for (; row < end; row = (row | (GROUP_ROWS - 1)) + 1) {
+      const mask = ((this.directory[this.entryOf(row) + GROUP.pending] & ALL_ROWS) ^ flip) >> (row & (GROUP_ROWS - 1));
+      if (mask !== 0) return Math.min(end, row + lowestBit(mask));
+    }
+    return end;
+  }
+
+  // ---- lists
+
+  /** Returns the number of places in a list. Any of them may be 0. */
+  listSize(layer: number): number {
+    return layer === 0 ? 2 * this.links : this.links;
+  }
+
+  /** Sets `list`, and returns where the links of a present row begin in it. The row must be in that layer. */
+  openList(row: number, layer: number): number {
+    const block = this.directory[this.entryOf(row) + GROUP.block];
+    this.list = this.arena.i32[block >>> SEGMENT_SHIFT];
+    const before = layer === 0 ? 2 * (row & (GROUP_ROWS - 1)) : 2 * GROUP_ROWS + layer - 1;
+    return ((block & OFFSET_MASK) << 2) + before * this.links;
+  }
+
+  /** Returns the links of a present row in a layer, without the stale ones. */
+  linksOf(row: number, layer: number): number[] {
+    const links: number[] = [];
+    for (let at = this.openList(row, layer), end = at + this.listSize(layer); at < end; at++) {
+      const link = this.list[at];
+      if (link !== 0 && this.isCurrent(link)) links.push(link);
+    }
+    return links;
+  }
+
+  // ---- the work of the threads that link
+
+  /** Takes a pending row of a group that no other thread has. Returns it, or -1. */
+  takeRowIn(group: number): number {
+    const at = this.directoryAt + group * GROUP_WORDS + GROUP.pending;
+    for (;;) {
+      const word = this.directory[at];
+      const free = word & ~(word >>> GROUP_ROWS) & ALL_ROWS;
+      if (free === 0) return -1;
+      if (Atomics.compareExchange(this.directory, at, word, word | ((free & -free) << GROUP_ROWS)) !== word) continue;
+      this.own[this.ownAt + GRAPH.cursor] = group;
+      return group * GROUP_ROWS + lowestBit(free);
+    }
+  }
+
+  /** Returns true if a row is taken, and neither linked nor loose yet. */
+  isTaken(row: number): boolean {
+    const at = this.entryOf(row);
+    const taken = this.directory[at + GROUP.pending] & ~this.directory[at + GROUP.present];
+    return ((taken >>> GROUP_ROWS) & (1 << (row & (GROUP_ROWS - 1)))) !== 0;
+  }
+
+  /** Makes a taken row a linked one. */
+  setLinked(row: number): void {
+    if (this.endPending(row)) Atomics.sub(this.own, this.ownAt + GRAPH.pending, 1);
+  }
+
+  /** Makes a taken row the only linked one. Returns false if there is another, to which it must link. */
+  setFirst(row: number): boolean {
+    const rows = this.get(GRAPH.rows);
+    if (Atomics.compareExchange(this.own, this.ownAt + GRAPH.pending, rows, rows - 1) !== rows) return false;
+    this.endPending(row);
+    return true;
+  }
+
+  /** Returns false if another thread was faster. Two have one row if its generation has come round meanwhile. */
+  private endPending(row: number): boolean {
+    const bit = 1 << (row & (GROUP_ROWS - 1));
+    return (Atomics.and(this.directory, this.entryOf(row) + GROUP.pending, ~(bit | (bit << GROUP_ROWS))) & bit) !== 0;
+  }
+
+  /** Leaves a taken row to the scans, until it is written again. */
+  setLoose(row: number): void {
+    const bit = 1 << (GROUP_ROWS + (row & (GROUP_ROWS - 1)));
+    if ((Atomics.or(this.directory, this.entryOf(row) + GROUP.present, bit) & bit) === 0)
+      Atomics.add(this.own, this.ownAt + GRAPH.loose, 1);
+  }
+
+  /** Returns the next group of the sweep, or -1 if there is none. */
+  takeSweptGroup(): number {
+    if (this.get(GRAPH.sweepLeft) <= 0 || Atomics.sub(this.own, this.ownAt + GRAPH.sweepLeft, 1) <= 0) return -1;
+    return (Atomics.add(this.own, this.ownAt + GRAPH.sweepCursor, 1) >>> 0) % this.groups;
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * What writes do to the graphs of one arena (graph-layout.ts): they make room for rows, and note which ones need links.
+ * The links come later (graph-linker.ts). The shard's latch must be held.
+ */
+import { threadId } from 'node:worker_threads';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import {
+  ALL_ROWS,
+  GRAPH,
+  GRAPH_BYTES,
+  GRAPH_GROUP_BYTES,
+  GROUP,
+  GROUP_ROWS,
+  GROUP_SHIFT,
+  GROUP_WORDS,
+  type GraphOptions,
+  groupBytesFor,
+  levelOf,
+  MAX_EFFORT,
+  MAX_LEVEL,
+  MIN_GRAPH_ROWS,
+  rowInLayer,
+} from './graph-layout.ts';
+
+/** A sweep looks for rows that have lost many links when one row in this many is gone. */
+const ROWS_PER_LOSS = 8;
+/** The lower bit of each generation in a word. */
+const LOW_BITS = 0x55555555;
+
+/** The number of graphs that this thread has created. */
+let serial = 0;
+
+/** Names graphs by the handles of their blocks, which never move. */
+export class RowGraphs {
+  private readonly arena: Arena;
+
+  constructor(arena: Arena) {
+    this.arena = arena;
+  }
+
+  /** Returns the most bytes that `put` allocates for a row. Graph 0 includes the creation, with the rows before. */
+  growthBytes(graph: number, links: number, row: number): number {
+    const group = row >> GROUP_SHIFT;
+    const directory = graph !== 0 && group < this.directorySlots(graph) ? 0 : directoryBytesFor(group);
+    const groups = graph === 0 ? MIN_GRAPH_ROWS / GROUP_ROWS + 1 : 1;
+    return GRAPH_BYTES + directory + groups * groupBytesFor(links, MAX_LEVEL);
+  }
+
+  /** Creates an empty graph over a table. Its directory has room for `row`. */
+  create(table: number, { links, effort }: GraphOptions, row: number): number {
+    const { arena } = this;
+    const graph = arena.allocateZeroed(GRAPH_BYTES);
+    this.setWord(graph, GRAPH.thread, threadId);
+    this.setWord(graph, GRAPH.serial, ++serial);
+    this.setWord(graph, GRAPH.table, table);
+    this.setWord(graph, GRAPH.links, links);
+    this.setEffort(graph, effort);
+    this.setWord(graph, GRAPH.directory, arena.allocateZeroed(directoryBytesFor(row >> GROUP_SHIFT)));
+    this.setWord(graph, GRAPH.next, arena.anchor);
+    if (arena.anchor !== 0) this.setWord(arena.anchor, GRAPH.previous, graph);
+    arena.anchor = graph;
+    return graph;
+  }
+
+  /** Sets the effort for the rows that are linked from now on. */
+  setEffort(graph: number, effort: number): void {
+    this.setWord(graph, GRAPH.effort, Math.min(MAX_EFFORT, Math.max(effort, this.word(graph, GRAPH.links))));
+  }
+
+  /** Notes that a row has got a vector, or another one. */
+  put(graph: number, row: number): void {
+    const group = row >> GROUP_SHIFT;
+    if (group >= this.directorySlots(graph)) this.growDirectory(graph, group);
+    if (group >= this.word(graph, GRAPH.groups)) this.setWord(graph, GRAPH.groups, group + 1);
+    const directory = this.word(graph, GRAPH.directory);
+    const at = group * GROUP_WORDS;
+    if (this.word(directory, at + GROUP.block) === 0) {
+      const bytes = groupBytesFor(this.word(graph, GRAPH.links), levelOf(rowInLayer(1, group)));
+      this.replaceBlock(graph, group, this.arena.allocateZeroed(bytes));
+    }
+    this.forget(graph, row);
+    const place = row % GROUP_ROWS;
+    const generations = this.word(directory, at + GROUP.generations);
+    this.setWord(directory, at + GROUP.generations, nextGenerations(generations, 1 << (2 * place)));
+    this.add(directory, at + GROUP.present, 1 << place);
+    this.add(directory, at + GROUP.pending, 1 << place);
+    this.add(graph, GRAPH.rows, 1);
+    this.add(graph, GRAPH.pending, 1);
+  }
+
+  /** Notes that a row is removed. Allocates nothing. */
+  delete(graph: number, row: number): void {
+    const group = row >> GROUP_SHIFT;
+    this.forget(graph, row);
+    if (this.word(this.word(graph, GRAPH.directory), group * GROUP_WORDS + GROUP.present) === 0)
+      this.replaceBlock(graph, group, 0);
+  }
+
+  /** Returns the bytes of all blocks of a graph. */
+  bytes(graph: number): number {
+    const { arena } = this;
+    const groupBytes = arena.f64[graph >>> SEGMENT_SHIFT][((graph & OFFSET_MASK) << 1) + GRAPH_GROUP_BYTES];
+    return GRAPH_BYTES + arena.blockBytes(this.word(graph, GRAPH.directory)) + groupBytes;
+  }
+
+  /** Frees up to `budget` groups of a graph that is no longer used. Returns false when all of it is freed. */
+  releaseStep(graph: number, budget: number): boolean {
+    const directory = this.word(graph, GRAPH.directory);
+    if (this.word(graph, GRAPH.table) !== 0) this.unlist(graph);
+    let groups = this.word(graph, GRAPH.groups);
+    for (; groups > 0 && budget > 0; budget--) {
+      const block = this.word(directory, --groups * GROUP_WORDS + GROUP.block);
+      if (block !== 0) this.arena.release(block);
+    }
+    if (groups > 0) {
+      this.setWord(graph, GRAPH.groups, groups);
+      return true;
+    }
+    this.arena.release(directory);
+    this.arena.release(graph);
+    return false;
+  }
+
+  /** Tells a graph where its table is now. */
+  setTable(graph: number, table: number): void {
+    if (this.word(graph, GRAPH.table) !== table) this.setWord(graph, GRAPH.table, table);
+  }
+
+  /** Moves the directory and the groups out of sparse slabs. Returns true if the next step must continue. */
+  defragment(graph: number, mover: BlockMover): boolean {
+    const directory = mover.moveAt(graph, GRAPH.directory);
+    return mover.repeat((group) => {
+      if (!(group >= 0 && group < this.word(graph, GRAPH.groups))) return 0;
+      mover.moveAt(directory, group * GROUP_WORDS + GROUP.block);
+      return group + 1;
+    });
+  }
+
+  private unlist(graph: number): void {
+    const [next, previous] = [this.word(graph, GRAPH.next), this.word(graph, GRAPH.previous)];
+    if (next !== 0) this.setWord(next, GRAPH.previous, previous);
+    if (previous !== 0) this.setWord(previous, GRAPH.next, next);
+    else this.arena.anchor = next;
+    this.setWord(graph, GRAPH.table, 0);
+  }
+
+  /** Takes a row out of the masks and the counts, if it is there. */
+  private forget(graph: number, row: number): void {
+    const directory = this.word(graph, GRAPH.directory);
+    const at = (row >> GROUP_SHIFT) * GROUP_WORDS;
+    const bit = 1 << (row % GROUP_ROWS);
+    const bits = bit | (bit << GROUP_ROWS);
+    const [present, pending] = [this.word(directory, at + GROUP.present), this.word(directory, at + GROUP.pending)];
+    if ((present & bit) === 0) return;
+    this.setWord(directory, at + GROUP.present, present & ~bits);
+    this.setWord(directory, at + GROUP.pending, pending & ~bits);
+    this.add(graph, GRAPH.rows, -1);
+    if ((present & (bit << GROUP_ROWS)) !== 0) this.add(graph, GRAPH.loose, -1);
+    if ((pending & bit) !== 0) this.add(graph, GRAPH.pending, -1);
+    else this.countLoss(graph);
+  }
+
+  /** The links to a row that is gone are not known. So the repair begins when enough rows are gone to pay for it. */
+  private countLoss(graph: number): void {
+    const linked = this.word(graph, GRAPH.rows) - this.word(graph, GRAPH.pending);
+    const lost = this.word(graph, GRAPH.lost) + 1;
+    const unrepaired = lost + (this.word(graph, GRAPH.sweepLeft) > 0 ? this.word(graph, GRAPH.sweptLost) : 0);
+    if (unrepaired > linked) this.restart(graph);
+    else if (lost * ROWS_PER_LOSS > linked) this.setSweep(graph, this.word(graph, GRAPH.groups), unrepaired);
+    else this.setWord(graph, GRAPH.lost, lost);
+  }
+
+  private setSweep(graph: number, groups: number, lost: number): void {
+    this.setWord(graph, GRAPH.sweepLeft, groups);
+    this.setWord(graph, GRAPH.sweptLost, lost);
+    this.setWord(graph, GRAPH.lost, 0);
+  }
+
+  /** Makes all rows pending. A graph that has lost most of its rows falls apart, and cannot lead its own repair. */
+  private restart(graph: number): void {
+    const directory = this.word(graph, GRAPH.directory);
+    const words = this.arena.i32[directory >>> SEGMENT_SHIFT];
+    const first = (directory & OFFSET_MASK) << 2;
+    this.arena.willChange(directory);
+    for (let at = first, end = at + this.word(graph, GRAPH.groups) * GROUP_WORDS; at < end; at += GROUP_WORDS) {
+      words[at + GROUP.pending] = words[at + GROUP.present] &= ALL_ROWS;
+      words[at + GROUP.generations] = nextGenerations(words[at + GROUP.generations], LOW_BITS);
+    }
+    this.setWord(graph, GRAPH.pending, this.word(graph, GRAPH.rows));
+    this.setWord(graph, GRAPH.loose, 0);
+    this.setSweep(graph, 0, 0);
+    this.add(graph, GRAPH.restarts, 1);
+  }
+
+  private growDirectory(graph: number, group: number): void {
+    const { arena } = this;
+    const old = this.word(graph, GRAPH.directory);
+    const directory = arena.allocateZeroed(directoryBytesFor(group));
+    const bytes = this.word(graph, GRAPH.groups) * GROUP_WORDS * 4;
+    arena.bytesOf(old, bytes).copy(arena.bytesOf(directory, bytes));
+    arena.release(old);
+    this.setWord(graph, GRAPH.directory, directory);
+  }
+
+  /** Puts the block of a group, or 0, into the directory, and frees the one that was there. */
+  private replaceBlock(graph: number, group: number, block: number): void {
+    const { arena } = this;
+    const directory = this.word(graph, GRAPH.directory);
+    const old = this.word(directory, group * GROUP_WORDS + GROUP.block);
+    const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
+    arena.willChange(graph);
+    arena.f64[graph >>> SEGMENT_SHIFT][((graph & OFFSET_MASK) << 1) + GRAPH_GROUP_BYTES] += growth;
+    this.setWord(directory, group * GROUP_WORDS + GROUP.block, block);
+    if (old !== 0) arena.release(old);
+  }
+
+  private directorySlots(graph: number): number {
+    return this.arena.blockBytes(this.word(graph, GRAPH.directory)) / (GROUP_WORDS * 4);
+  }
+
+  /** Returns a word of a graph's block (GRAPH), or of another block. */
+  word(block: number, index: number): number {
+    return this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index];
+  }
+
+  private add(block: number, index: number, change: number): void {
+    this.setWord(block, index, this.word(block, index) + change);
+  }
+
+  private setWord(block: number, index: number, value: number): void {
+    this.arena.willChangePart(block, index << 2, 4);
+    this.arena.i32[block >>> SEGMENT_SHIFT][((block & OFFSET_MASK) << 2) + index] = value;
+  }
+}
+
+/** Returns the bytes of a directory that has room for twice as many groups as `group` needs. */
+function directoryBytesFor(group: number): number {
+  return 2 * group * GROUP_WORDS * 4;
+}
+
+/** Counts up, modulo 4, the generations whose lower bits are in `lowBits`. */
+function nextGenerations(generations: number, lowBits: number): number {
+  return generations ^ lowBits ^ ((generations & lowBits) << 1);
+}

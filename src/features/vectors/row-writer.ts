@@ -1,0 +1,85 @@
+/** Makes the bytes of a row (row-layout.ts). Each function returns a view that is valid until the next call of one. */
+import { type Metric, normalize, normalizingFactor } from './distances.ts';
+import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
+import { KIND, KIND_BITS, MAX_ROW_CODE, MAX_ROW_SQUARES, ROW, rowBytesFor } from './row-layout.ts';
+
+/** What a float32 may lose of a number. */
+const FLOAT32_ERROR = 2 ** -23;
+
+/** The arrays for the dimensions of the last row. */
+let scratch = scratchFor(0);
+
+function scratchFor(dimensions: number) {
+  const bytes = Buffer.from(new ArrayBuffer(rowBytesFor(dimensions)));
+  return {
+    bytes,
+    codes: new Int8Array(bytes.buffer, ROW.codes, dimensions),
+    unit: new Float64Array(dimensions),
+    centred: new Float64Array(dimensions),
+    zeros: new Float32Array(dimensions),
+  };
+}
+
+function writeHeader(
+  kind: number,
+  squaredCodes: number,
+  scale: number,
+  error: number,
+  length: number,
+  term: number,
+): Buffer {
+  const { bytes } = scratch;
+  bytes.writeInt32LE((Math.min(squaredCodes, MAX_ROW_SQUARES) << KIND_BITS) | kind, ROW.kind);
+  bytes.writeFloatLE(scale, ROW.scale);
+  bytes.writeFloatLE(roundedUp(error), ROW.error);
+  bytes.writeFloatLE(roundedUp(length), ROW.length);
+  bytes.writeDoubleLE(term, ROW.term);
+  return bytes;
+}
+
+function sumOfSquares(codes: Int8Array): number {
+  let sum = 0;
+  for (let i = 0; i < codes.length; i++) sum += codes[i] * codes[i];
+  return sum;
+}
+
+/**
+ * Rounds a vector of finite numbers, or its difference from `centre` if that is shorter. With `samples` the centre is
+ * only the mean of that many vectors so far: the row does not use it, and it becomes the mean of one more.
+ */
+export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Array | null, samples?: number): Buffer {
+  if (scratch.codes.length !== vector.length) scratch = scratchFor(vector.length);
+  const { codes, centred } = scratch;
+  const stretch = metric === 'COSINE' ? normalizingFactor(vector) : 1;
+  const point = stretch === null ? normalize(vector, scratch.unit) : vector;
+  const factor = stretch ?? 1;
+  const sums = subtract(point, factor, centre ?? scratch.zeros, centred);
+  // The shorter difference has the smaller error. So a centre that outliers have spoilt does no harm.
+  const isCentred = samples === undefined && sums.centredSquares < sums.plainSquares;
+  const kind = isCentred ? KIND.centred : KIND.plain;
+  const squares = isCentred ? sums.centredSquares : sums.plainSquares;
+  if (squares > MAX_ROUNDED_SQUARES) {
+    codes.fill(0);
+    return writeHeader(kind, 0, 0, Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY, 0);
+  }
+  const { scale, error } = isCentred
+    ? round(centred, 1, sums.centredLargest, MAX_ROW_CODE, codes)
+    : round(point, factor, sums.plainLargest, MAX_ROW_CODE, codes);
+  if (centre !== null && samples !== undefined)
+    for (let i = 0; i < centre.length; i++) centre[i] += centred[i] / (samples + 1);
+  const productTerm = isCentred ? -sums.centreProduct : 0;
+  const term = metric === 'L2' ? squares : productTerm;
+  return writeHeader(kind, sumOfSquares(codes), scale, error, Math.sqrt(squares), term);
+}
+
+/**
+ * Returns the row, for the metric IP, of a vector that is `step` times the int8 in `codes`. It keeps them as they are.
+ */
+export function rowOfCodes(codes: Buffer, step: number): Buffer {
+  if (scratch.codes.length !== codes.length) scratch = scratchFor(codes.length);
+  codes.copy(scratch.bytes, ROW.codes);
+  const squaredCodes = sumOfSquares(scratch.codes);
+  const squares = squaredCodes * step * step;
+  const length = squares > MAX_ROUNDED_SQUARES ? Number.POSITIVE_INFINITY : Math.sqrt(squares);
+  return writeHeader(KIND.plain, squaredCodes, step, length * FLOAT32_ERROR, length, 0);
+}

@@ -1,0 +1,217 @@
+/**
+ * Finds the rows of a table that are near a query: by its graph where that pays, and otherwise by an exact scan.
+ *
+ *   scan the pending rows ──► walk the graph ──► visit its best rows ──► do they reach well beyond the limit? ── yes: done
+ *                                  ▲                                                   │ no
+ *                                  └────────────── wider, while that pays ◄────────────┴──► scan all rows
+ *
+ * So the search knows nothing of counts, filters and ranges. They all show in the limit of the visitor, and none gets
+ * too few results. The pending rows come first, because one that is linked meanwhile is then in the graph.
+ */
+import type { Budget } from '../../engine/api/budget.ts';
+import type { Metric } from './distances.ts';
+import { GRAPH, GROUP_ROWS, GROUP_SHIFT, MIN_GRAPH_ROWS, rowOfLink } from './graph-layout.ts';
+import { BYTES_PER_MET_ROW, GraphWalk, type Neighbours, passingWidth } from './graph-walk.ts';
+import { type Kernel, SLOT, threadKernel } from './kernel.ts';
+import type { OpenGraph } from './open-graph.ts';
+import type { Pace } from './pace.ts';
+import { RowDistances } from './row-distances.ts';
+import type { VectorRows } from './vector-rows.ts';
+import { type ScanVisitor, VectorScan } from './vector-scan.ts';
+
+/** The effort of a search that never uses a graph. */
+export const EXACT = Number.POSITIVE_INFINITY;
+/** Each row of a walk's width takes as long as the scan of this many rows. */
+const ROWS_PER_WIDTH = 32;
+const MIN_WIDTH = 8;
+const MAX_WIDTH = 8192;
+/** A walk is wide enough if this share of its best rows, one after the other, are beyond the limit. */
+const BEYOND_SHARE = 1 / 4;
+/** One look for pending rows covers this many. */
+const ROWS_PER_LOOK = 16_384;
+const NANOS = { look: 1500, best: 200 } as const;
+const BYTES_PER_VISITED_GROUP = 48;
+/** A walk with longer arrays is not kept for the next search. */
+const MAX_SPARE_CAPACITY = 16_384;
+
+type Work<Result = void> = Generator<void, Result, void>;
+
+export interface SearchVisitor extends ScanVisitor {
+  /** If it puts visits off, this must make `limit` follow those so far. */
+  settle?(): void;
+}
+
+export interface SearchOptions {
+  /** The first width of the walk (EF), or EXACT. */
+  readonly effort: number;
+  /** The walk goes on until it is beyond the limit by this share of it. */
+  readonly margin?: number;
+  /** It holds the memory of the walk. */
+  readonly budget: Pick<Budget, 'hold' | 'release'>;
+  readonly kernel?: Kernel;
+}
+
+let spareWalk: GraphWalk | null = null;
+
+/**
+ * One query. It searches one table after the other, each in steps between which the table may change, and visits no row
+ * of a table twice. A scan visits all rows within the limit; a walk can miss some.
+ */
+export class VectorSearch implements ScanVisitor {
+  private readonly query: Float64Array;
+  private readonly options: SearchOptions;
+  private readonly kernel: Kernel;
+  private readonly scan: VectorScan;
+  private work: Work | null = null;
+  /** A bit for each visited row, by group. Only rows that can come again are noted. */
+  private readonly visited = new Map<number, number>();
+  private notesVisits = false;
+  private heldBytes = 0;
+  /** The arguments of the running step. */
+  private rows!: VectorRows;
+  private root = 0;
+  private pace!: Pace;
+  private visitor!: SearchVisitor;
+
+  /** `query` has only finite numbers, and must not change afterwards. */
+  constructor(metric: Metric, query: Float64Array, options: SearchOptions) {
+    this.query = query;
+    this.options = options;
+    this.kernel = options.kernel ?? threadKernel();
+    this.scan = new VectorScan(metric, query, this.kernel);
+  }
+
+  /**
+   * Searches until the step is over. Returns true when the table is done; the next call then begins another. The latch
+   * must be held or shared. Throws what the budget or the visitor throws.
+   */
+  step(rows: VectorRows, root: number, pace: Pace, visitor: SearchVisitor): boolean {
+    [this.rows, this.root, this.pace, this.visitor] = [rows, root, pace, visitor];
+    this.scan.open(rows, root);
+    this.work ??= this.search();
+    if (this.work.next().done !== true) return false;
+    this.work = null;
+    this.visited.clear();
+    this.options.budget.release(this.heldBytes);
+    this.heldBytes = 0;
+    return true;
+  }
+
+  get limit(): number {
+    return this.visitor.limit;
+  }
+
+  visit(row: number, lowerBound: number): number {
+    const group = row >> GROUP_SHIFT;
+    const bit = 1 << (row % GROUP_ROWS);
+    const mask = this.visited.get(group) ?? 0;
+    if ((mask & bit) !== 0) return 0;
+    if (this.notesVisits) {
+      if (mask === 0) this.hold(BYTES_PER_VISITED_GROUP);
+      this.visited.set(group, mask | bit);
+    }
+    return this.visitor.visit(row, lowerBound);
+  }
+
+  private hold(bytes: number): void {
+    this.options.budget.hold(bytes);
+    this.heldBytes += bytes;
+  }
+
+  private *search(): Work {
+    const graph = this.rows.openGraph(this.root);
+    const width = Math.max(this.options.effort, MIN_WIDTH);
+    this.notesVisits = graph !== null && pays(graph, width);
+    if (graph !== null && this.notesVisits) {
+      const restarts = graph.get(GRAPH.restarts);
+      if (graph.get(GRAPH.pending) > 0) yield* this.scanPending(graph);
+      if ((yield* this.walkGraph(width)) && this.rows.openGraph(this.root)!.get(GRAPH.restarts) === restarts) return;
+      this.notesVisits = false;
+    }
+    yield* this.scanRows(0, Number.POSITIVE_INFINITY);
+  }
+
+  private *scanRows(row: number, end: number): Work {
+    for (;;) {
+      row = this.scan.scan(row, end, this.pace, this);
+      if (row >= end) return;
+      yield;
+    }
+  }
+
+  private *scanPending(graph: OpenGraph): Work {
+    const end = graph.groups * GROUP_ROWS;
+    for (let row = 0; row < end; ) {
+      const lookEnd = Math.min(end, row + ROWS_PER_LOOK);
+      const first = graph.nextRow(row, lookEnd, true);
+      const looked = first - row;
+      const last = graph.nextRow(first, lookEnd, false);
+      row = this.scan.scan(first, last, this.pace, this);
+      if (!this.pace.isOver((NANOS.look * looked) / ROWS_PER_LOOK)) continue;
+      yield;
+      graph = this.rows.openGraph(this.root)!;
+    }
+  }
+
+  /** Returns false if only a scan can find enough. */
+  private *walkGraph(width: number): Work<boolean> {
+    const walk = spareWalk ?? new GraphWalk();
+    spareWalk = null;
+    const space = new RowDistances(this.kernel, this.rows, this.root);
+    const origin = Buffer.from(this.rows.rowFor(this.root, this.query));
+    const open = (): OpenGraph => {
+      const graph = this.rows.openGraph(this.root)!;
+      space.open(this.root);
+      space.put(SLOT.origin, origin);
+      walk.open(graph, space);
+      return graph;
+    };
+    let graph = open();
+    let near: Neighbours = { links: [], distances: [] };
+    let layer = space.isMeasurable(SLOT.origin) ? graph.topLayer() : -1;
+    let isEnough = false;
+    for (let isNewLayer = true; layer >= 0 && !isEnough && pays(graph, width); ) {
+      if (layer === 0) this.hold(Math.min(width * graph.links, graph.linked) * BYTES_PER_MET_ROW);
+      if (isNewLayer) walk.enter(layer, passingWidth(layer, width), near);
+      else walk.widen(width);
+      for (; !walk.advance(this.pace); graph = open()) yield;
+      near = walk.takeBest();
+      isNewLayer = layer > 0;
+      if (isNewLayer) layer--;
+      else if (near.links.length < width) break;
+      else {
+        isEnough = yield* this.visitBest(near.links);
+        width *= this.limit === Number.POSITIVE_INFINITY ? 4 : 2;
+        if (!isEnough) graph = open();
+      }
+    }
+    walk.clear();
+    if (walk.capacity <= MAX_SPARE_CAPACITY) spareWalk = walk;
+    return isEnough;
+  }
+
+  /** Visits the best rows of a walk in their order. Returns true if they reach well beyond the limit. */
+  private *visitBest(links: readonly number[]): Work<boolean> {
+    const { margin = 0 } = this.options;
+    let beyond = 0;
+    this.visitor.settle?.();
+    for (const link of links) {
+      const bound = this.scan.boundOf(rowOfLink(link));
+      const { limit } = this;
+      let nanos: number = NANOS.best;
+      if (bound !== null && !(bound > limit)) {
+        nanos += this.visit(rowOfLink(link), bound) + this.scan.visitNanos;
+        this.visitor.settle?.();
+      }
+      if (bound !== null) beyond = bound > limit + (margin && Math.abs(limit) * margin) ? beyond + 1 : 0;
+      if (beyond >= links.length * BEYOND_SHARE) return true;
+      if (this.pace.isOver(nanos)) yield;
+    }
+    return false;
+  }
+}
+
+/** Returns true if a walk of this width is faster than a scan of the linked rows. */
+function pays({ linked }: OpenGraph, width: number): boolean {
+  return linked >= MIN_GRAPH_ROWS && width <= MAX_WIDTH && width * ROWS_PER_WIDTH < linked;
+}

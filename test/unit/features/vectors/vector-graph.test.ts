@@ -1,0 +1,323 @@
+/** Graphs over rows, compared with a plain loop. */
+import { afterEach, describe, expect, test } from 'vitest';
+import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import { distance, METRICS, type Metric } from '../../../../src/features/vectors/distances.ts';
+import {
+  GRAPH,
+  type GraphOptions,
+  levelOf,
+  MIN_GRAPH_ROWS,
+  rowInLayer,
+} from '../../../../src/features/vectors/graph-layout.ts';
+import { GraphLinker } from '../../../../src/features/vectors/graph-linker.ts';
+import { Kernel, SLOT, threadKernel } from '../../../../src/features/vectors/kernel.ts';
+import { Nearest } from '../../../../src/features/vectors/nearest.ts';
+import { Pace } from '../../../../src/features/vectors/pace.ts';
+import { RowDistances } from '../../../../src/features/vectors/row-distances.ts';
+import { CENTRE_SAMPLES } from '../../../../src/features/vectors/row-layout.ts';
+import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
+import { EXACT, VectorSearch } from '../../../../src/features/vectors/vector-search.ts';
+import { budgetWith } from '../../../support/budgets.ts';
+import { checkGraphs, clustered, linkAll, randomNumbers, recallOf } from './graph-checks.ts';
+
+const COUNT = 4000;
+const DIMENSIONS = 20;
+const arena = new Arena(createArenaMemory(1 << 26));
+const rows = new VectorRows(arena);
+const random = randomNumbers();
+const below = (end: number): number => Math.floor(((random() + 1) / 2) * end);
+const tables: Table[] = [];
+
+afterEach(() => {
+  expect(tables.reduce((sum, { root }) => sum + rows.bytes(root), 0)).toBe(arena.liveBytes());
+  for (const { root } of tables.splice(0)) while (rows.releaseStep(root, 5));
+  expect([arena.liveBytes(), arena.anchor]).toEqual([0, 0]);
+});
+
+interface Wish {
+  readonly effort?: number;
+  readonly count?: number;
+  readonly radius?: number;
+  readonly matches?: (row: number) => boolean;
+  /** It runs between the steps, which are then very short. */
+  readonly between?: () => void;
+}
+
+class Table {
+  readonly root: number;
+  readonly vectors = new Map<number, Float64Array>();
+  readonly next: () => Float64Array;
+  /** The estimated work of all searches, in steps of 5 µs. */
+  steps = 0;
+  private readonly metric: Metric;
+
+  constructor(
+    metric: Metric,
+    next = clustered(random, DIMENSIONS),
+    count = COUNT,
+    options: GraphOptions = { links: 12, effort: 60 },
+  ) {
+    this.metric = metric;
+    this.next = next;
+    this.root = rows.create(next().length, metric, options);
+    tables.push(this);
+    for (let row = 0; row < count; row++) this.put(row);
+  }
+
+  get graph() {
+    return rows.openGraph(this.root)!;
+  }
+
+  put(row: number, vector = this.next()): void {
+    this.vectors.set(row, vector);
+    rows.set(this.root, row, vector);
+  }
+
+  delete(row: number): void {
+    expect(rows.delete(this.root, row)).toBe(this.vectors.delete(row));
+  }
+
+  search(query: Float64Array, { effort = 32, count = 10, radius, matches, between }: Wish = {}): number[] {
+    const budget = budgetWith();
+    const search = new VectorSearch(this.metric, query, { effort, budget });
+    const best = new Nearest<{ distance: number; row: number }>(count, (a, b) => a.row - b.row, radius);
+    const visited = new Set<number>();
+    const visitor = {
+      get limit() {
+        return best.limit;
+      },
+      visit: (row: number) => {
+        if (visited.size === visited.add(row).size) expect.fail(`row ${row} is visited twice`);
+        if (matches?.(row) !== false) best.add({ row, distance: distance(this.metric, query, this.vectors.get(row)!) });
+        return 0;
+      },
+    };
+    for (; !search.step(rows, this.root, new Pace(5), visitor); this.steps++) between?.();
+    expect(budget.heapBytes).toBe(0);
+    return Array.from({ length: best.size }, () => best.takeFarthest()!.row).reverse();
+  }
+
+  truth(query: Float64Array, { count = 10, radius = Number.POSITIVE_INFINITY, matches }: Wish = {}): number[] {
+    return [...this.vectors]
+      .map(([row, vector]) => ({ row, distance: distance(this.metric, query, vector) }))
+      .filter((hit) => hit.distance <= radius && matches?.(hit.row) !== false)
+      .sort((a, b) => (a.distance === b.distance ? a.row - b.row : a.distance - b.distance))
+      .slice(0, count)
+      .map(({ row }) => row);
+  }
+
+  recall(wish: Wish = {}, queries = Array.from({ length: 40 }, this.next)): number {
+    return recallOf(
+      queries.map((query) => this.search(query, wish)),
+      queries.map((query) => this.truth(query, wish)),
+    );
+  }
+
+  stepsOf(wish: Wish): number {
+    this.steps = 0;
+    for (let i = 0; i < 10; i++) this.search(this.next(), wish);
+    return this.steps;
+  }
+}
+
+test('a sixteenth of the rows of each layer are in the next', () => {
+  const levels = Array.from({ length: 65_536 }, (_, row) => levelOf(row));
+  for (const layer of [1, 2, 3, 4]) {
+    const expected = Array.from({ length: 65_536 / 16 ** layer }, (_, index) => rowInLayer(layer, index));
+    expect([...levels.keys()].filter((row) => levels[row] >= layer)).toEqual(expected);
+  }
+  expect(new Set(Array.from({ length: 200 }, (_, index) => rowInLayer(1, index) % 16)).size).toBe(16);
+});
+
+test.each(METRICS)(
+  'the estimates by %s are near the distances, with both kernels and for both kinds of rows',
+  (metric) => {
+    for (const dimensions of [5, 32, 70]) {
+      let count = 0;
+      const next = () =>
+        Float64Array.from({ length: dimensions }, () => random() + (count++ < 40 * dimensions ? 2 : 0));
+      const { root, vectors } = new Table(metric, next, 60);
+      for (const kernel of [threadKernel(), new Kernel(undefined)]) {
+        const space = new RowDistances(kernel, rows, root);
+        space.open(root);
+        for (let i = 0; i < 100; i++) {
+          const [a, b] = [below(60), below(60)];
+          space.load(SLOT.origin, a);
+          space.load(SLOT.other, b);
+          const exact = distance(metric, vectors.get(a)!, vectors.get(b)!);
+          const expected = { L2: exact, COSINE: 2 * exact, IP: exact - 1 }[metric];
+          expect(Math.abs(space.between(SLOT.origin, SLOT.other) - expected)).toBeLessThan(
+            metric === 'COSINE' ? 0.02 : 0.03 * dimensions,
+          );
+        }
+      }
+    }
+  },
+);
+
+describe('a graph', () => {
+  test.each([...METRICS.map((metric) => [metric, 0] as const), ['COSINE', 3], ['L2', 1000]] as const)(
+    'finds nearly all by %s with the offset %i, and with less work than a scan',
+    (metric, offset) => {
+      const table = new Table(metric, clustered(random, DIMENSIONS, offset), 2 * COUNT);
+      expect(table.recall()).toBe(1);
+      linkAll(arena);
+      const [{ linked, reached }] = checkGraphs(arena);
+      expect(table.graph.backlog).toBe(0);
+      // The first rows are rounded without the centre, so a large offset makes them look the same.
+      expect(linked).toBeGreaterThanOrEqual(2 * COUNT - (offset === 1000 ? CENTRE_SAMPLES : 0));
+      expect(reached).toBeGreaterThan(metric === 'IP' ? 0.9 : 0.999);
+      expect(table.recall()).toBeGreaterThan(0.95);
+      expect(table.recall({ effort: EXACT })).toBe(1);
+      expect(table.stepsOf({ effort: 32 })).toBeLessThan(table.stepsOf({ effort: EXACT }) / 2);
+    },
+  );
+
+  test('gets better with M and with both efforts', () => {
+    const recalls = [
+      { links: 4, effort: 4 },
+      { links: 4, effort: 100 },
+      { links: 16, effort: 100 },
+    ].map((options) => {
+      const random = randomNumbers(7);
+      const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, options);
+      linkAll(arena);
+      const queries = Array.from({ length: 40 }, table.next);
+      return [16, 100].map((effort) => table.recall({ effort }, queries));
+    });
+    for (const [narrow, wide] of recalls) expect(wide).toBeGreaterThan(narrow + 0.03);
+    for (const i of [1, 2]) expect(recalls[i][1]).toBeGreaterThan(recalls[i - 1][1] + 0.03);
+  });
+
+  test('begins with a high row, and allocates no more than it announces', () => {
+    const table = new Table('L2', undefined, MIN_GRAPH_ROWS);
+    expect(rows.openGraph(table.root)).toBeNull();
+    for (const row of [100_000, MIN_GRAPH_ROWS, 199_999, 200_500, 5]) {
+      const [before, growth] = [arena.liveBytes(), rows.growthBytes(table.root, DIMENSIONS, 12, row)];
+      table.put(row);
+      expect(arena.liveBytes() - before).toBeLessThanOrEqual(growth * 1.25);
+    }
+    const [bytes, { mutations }] = [arena.liveBytes(), arena];
+    linkAll(arena);
+    expect([arena.liveBytes(), arena.mutations]).toEqual([bytes, mutations]);
+    expect(checkGraphs(arena)).toMatchObject([{ linked: MIN_GRAPH_ROWS + 4, reached: 1 }]);
+    for (const row of [...table.vectors.keys()]) table.delete(row);
+    expect(arena.liveBlocks()).toBe(4);
+  });
+
+  test('gives counts, filters and ranges all their results, and narrow filters the exact ones', () => {
+    const table = new Table('L2');
+    linkAll(arena);
+    const wishes: Wish[] = [{ count: 60, effort: 1 }, { matches: (row) => row % 3 === 0 }, { count: COUNT, radius: 5 }];
+    for (const wish of wishes) expect(table.recall(wish)).toBeGreaterThan(0.95);
+    for (const wish of [{ count: COUNT }, { matches: (row: number) => row % 300 === 0 }, { matches: () => false }]) {
+      const query = table.next();
+      expect(table.search(query, wish)).toEqual(table.truth(query, wish));
+    }
+  });
+
+  const HARD: Record<string, [Metric, () => Float64Array]> = {
+    'few different vectors': ['L2', () => Float64Array.from({ length: 4 }, () => Math.round(random()))],
+    'points closer than the rounding': [
+      'L2',
+      () => Float64Array.of(1000 * below(4) + random(), 1000 * below(4) + random()),
+    ],
+    'a circle': ['COSINE', () => Float64Array.of(random(), random())],
+    'many zero vectors': ['COSINE', () => new Float64Array(8).map(below(3) === 0 ? () => 0 : random)],
+    'vectors that are too long to be rounded': [
+      'IP',
+      () => new Float64Array(8).map(random).map((x) => x * (below(500) === 0 ? 1e40 : 1)),
+    ],
+  };
+
+  test.each(Object.keys(HARD))('loses nothing with %s', (name) => {
+    const table = new Table(...HARD[name]);
+    linkAll(arena);
+    checkGraphs(arena);
+    expect(table.graph.backlog).toBe(0);
+    expect(table.recall()).toBeGreaterThan(0.99);
+  });
+});
+
+describe('changes', () => {
+  test('a row that is written with the same vector keeps its links', () => {
+    const table = new Table('COSINE', undefined, 1100);
+    linkAll(arena);
+    table.put(500, table.vectors.get(500));
+    expect(table.graph.backlog).toBe(0);
+    table.put(500);
+    expect(table.graph.backlog).toBe(1);
+  });
+
+  test.each([
+    ['replaced slowly', 0.5, 50, true],
+    ['replaced at once', 0.45, COUNT, true],
+    ['replaced three times over', 3, 200, true],
+    ['removed slowly', 0.6, 50, false],
+    ['removed at once', 0.6, COUNT, false],
+  ])('the recall stays when rows are %s', (_name, share, pause, isReplaced) => {
+    const table = new Table('L2');
+    linkAll(arena);
+    const queries = Array.from({ length: 100 }, table.next);
+    const wish = { effort: 16 };
+    const before = table.recall(wish, queries);
+    for (let i = 1; i <= share * COUNT; i++) {
+      const row = (i * 1777) % COUNT;
+      if (isReplaced) table.put(row);
+      else table.delete(row);
+      if (i % pause === 0) linkAll(arena);
+    }
+    expect(table.recall(wish, queries)).toBeGreaterThan(before - 0.1);
+    linkAll(arena);
+    expect(table.recall(wish, queries)).toBeGreaterThan(before - 0.02);
+    expect(checkGraphs(arena)[0].reached).toBeGreaterThan(0.995);
+    expect(table.graph.get(GRAPH.restarts)).toBe(+(pause === COUNT && !isReplaced));
+  });
+
+  test('a search that meets a restart of the graph scans', () => {
+    const table = new Table('L2');
+    linkAll(arena);
+    const query = table.next();
+    const between = (): void => {
+      for (let row = 0; row < 0.6 * COUNT; row++) table.delete(row);
+    };
+    expect(table.search(query, { between })).toEqual(table.truth(query));
+  });
+
+  test('linkers, searches and writes can take turns anywhere, in several graphs', () => {
+    const [table, other] = [new Table('COSINE', undefined, 2500), new Table('L2', undefined, 1200)];
+    const linkers = [new GraphLinker(rows), new GraphLinker(rows), new GraphLinker(rows)];
+    const link = (): boolean => linkers.filter((linker) => linker.step(new Pace(below(60)))).length > 0;
+    // Rows from 2000 on never change.
+    const between = (): void => {
+      link();
+      if (below(8) === 0) table.put(below(2000));
+      if (below(16) === 0) table.delete(below(2000));
+      if (below(20) === 0) other.search(other.next());
+    };
+    const found: boolean[] = [];
+    for (let round = 0; round < 150; round++) {
+      for (let i = 0; i < 20; i++) link();
+      const row = 2000 + below(500);
+      found.push(table.search(table.vectors.get(row)!, { between }).includes(row));
+      if (round % 30 === 0) checkGraphs(arena);
+    }
+    expect(table.graph.linked).toBeGreaterThan(MIN_GRAPH_ROWS);
+    expect(found.filter((isFound) => !isFound).length).toBeLessThan(2);
+    while (link());
+    expect([table.graph.backlog, other.graph.backlog]).toEqual([0, 0]);
+    for (const { reached } of checkGraphs(arena)) expect(reached).toBeGreaterThan(0.995);
+    expect(table.recall()).toBeGreaterThan(0.95);
+  });
+
+  test('a linker drops its work on a graph that is gone, also if another has its place', () => {
+    const linker = new GraphLinker(rows);
+    const { root } = new Table('L2', undefined, 1100);
+    for (let i = 0; i < 500 || !linker.isBusy; i++) linker.step(new Pace(3));
+    while (rows.releaseStep(root, 5)) expect(linker.step(new Pace(3))).toBe(false);
+    tables.pop();
+    new Table('IP', clustered(random, 7), 1100);
+    while (linker.step(new Pace(50)));
+    expect(checkGraphs(arena)).toMatchObject([{ linked: 1100 }]);
+  });
+});
