@@ -70,7 +70,10 @@ class Heap {
   }
 }
 
-/** A bit for each row that `marker` has met. The walks of a thread share them, and take turns between their steps. */
+/**
+ * Bit `row + 1` is set for each row that `marker` has met, and bit 0 stands for the empty link. The walks of a thread
+ * share them, and take turns between their steps.
+ */
 let marks = new Int32Array(0);
 let marker: GraphWalk | null = null;
 /** The new rows of one list. */
@@ -101,12 +104,12 @@ export class GraphWalk {
   open(graph: OpenGraph, space: RowDistances): void {
     this.graph = graph;
     this.space = space;
-    const words = Math.ceil((graph.groups * GROUP_ROWS) / 32);
-    if (marks.length < words) [marks, marker] = [new Int32Array(2 * words), null];
+    const words = Math.ceil((graph.groups * GROUP_ROWS + 1) / 32);
+    if (marks.length < words) [marks, marker] = [new Int32Array(2 * words).fill(1, 0, 1), null];
     if (marker === this) return;
     marker?.unmark();
     marker = this;
-    for (let i = 0; i < this.met; i++) mark(rowOfLink(Math.abs(this.links[i])));
+    for (let i = 0; i < this.met; i++) mark(Math.abs(this.links[i]));
   }
 
   /** Forgets all rows. */
@@ -116,7 +119,8 @@ export class GraphWalk {
   }
 
   private unmark(): void {
-    for (let i = 0; i < this.met; i++) marks[rowOfLink(Math.abs(this.links[i])) >> 5] = 0;
+    for (let i = 0; i < this.met; i++) marks[Math.abs(this.links[i]) >>> 7] = 0;
+    marks[0] = 1;
   }
 
   /**
@@ -127,9 +131,9 @@ export class GraphWalk {
     this.clear();
     this.layer = layer;
     this.width = width;
-    for (const [i, link] of from.links.entries()) if (mark(rowOfLink(link))) this.add(link, from.distances[i]);
+    for (const [i, link] of from.links.entries()) if (mark(link)) this.add(link, from.distances[i]);
     const first = layer === 0 || this.met === 0 ? this.graph.firstLinked(layer) : -1;
-    if (first < 0 || !mark(first)) return;
+    if (first < 0 || !mark(this.graph.linkTo(first))) return;
     this.space.load(SLOT.other, first);
     this.add(this.graph.linkTo(first), this.space.between(SLOT.origin, SLOT.other));
   }
@@ -173,13 +177,18 @@ export class GraphWalk {
     const start = graph.openList(from, layer);
     const { list } = graph;
     const bits = marks;
-    let count = 0;
+    // Whether a row is new cannot be predicted, so this loop has no branch.
+    let unmet = 0;
     for (let at = start, end = start + graph.listSize(layer); at < end; at++) {
       const link = list[at];
-      if (link === 0) continue;
+      links[unmet] = link;
+      unmet += ~(bits[link >>> 7] >> (link >>> 2)) & 1;
+    }
+    let count = 0;
+    for (let i = 0; i < unmet; i++) {
+      const link = links[i];
       const row = rowOfLink(link);
-      if ((bits[row >> 5] & (1 << row)) !== 0 || graph.linkTo(row) !== link) continue;
-      bits[row >> 5] |= 1 << row;
+      if (graph.linkTo(row) !== link || !mark(link)) continue;
       links[count] = link;
       rows[count++] = row;
     }
@@ -205,9 +214,10 @@ export class GraphWalk {
   }
 }
 
-/** Marks a row, and returns false if it was marked already. */
-function mark(row: number): boolean {
-  const word = marks[row >> 5];
-  marks[row >> 5] = word | (1 << row);
-  return (word & (1 << row)) === 0;
+/** Marks the row of a link, and returns false if it was marked already. */
+function mark(link: number): boolean {
+  const word = marks[link >>> 7];
+  const bit = 1 << (link >>> 2);
+  marks[link >>> 7] = word | bit;
+  return (word & bit) === 0;
 }

@@ -66,8 +66,9 @@ export class Kernel {
   readonly products: Float64Array;
   /** The copy of the rows that `multiply` has made. It is in the processor's cache, unlike the rows in the arena. */
   readonly rows: { i32: Int32Array; f32: Float32Array; f64: Float64Array };
-  /** These four show the whole memory. */
+  /** These five show the whole memory. */
   readonly bytes: Buffer;
+  readonly i64: BigInt64Array;
   readonly i32: Int32Array;
   readonly f32: Float32Array;
   readonly f64: Float64Array;
@@ -96,6 +97,7 @@ export class Kernel {
       this.product = productInJavaScript(buffer);
     }
     this.bytes = Buffer.from(buffer);
+    this.i64 = new BigInt64Array(buffer);
     this.i32 = new Int32Array(buffer);
     this.f32 = new Float32Array(buffer);
     this.f64 = new Float64Array(buffer);

@@ -12,7 +12,21 @@ import { roundRow } from './row-writer.ts';
 import type { VectorRows } from './vector-rows.ts';
 
 const LINE_WORDS = 16;
+/** `Buffer.copy` takes 40 ns to begin, in which a loop copies about this much. */
+const MAX_LOOPED_BYTES = 416;
 const NANOS = { row: 70, code: 0.25, codeInJavaScript: 1.5 } as const;
+
+/** V8 turns this loop into plain moves, without a BigInt. Doubles would not keep the bits of a NaN in every engine. */
+function copyWords(from: BigInt64Array, start: number, to: BigInt64Array, at: number, count: number): void {
+  const end = start + count;
+  for (; start + 4 <= end; start += 4, at += 4) {
+    to[at] = from[start];
+    to[at + 1] = from[start + 1];
+    to[at + 2] = from[start + 2];
+    to[at + 3] = from[start + 3];
+  }
+  while (start < end) to[at++] = from[start++];
+}
 
 /** For one table. Each step begins with `open`, and finds the slots empty, because all work of a thread shares them. */
 export class RowDistances {
@@ -62,12 +76,11 @@ export class RowDistances {
     const index = (row / this.rowsPerBlock) | 0;
     const block = this.blocks[this.blocksAt + index];
     const start = ((block & OFFSET_MASK) << 4) + BLOCK_HEADER_BYTES + (row - index * this.rowsPerBlock) * this.rowBytes;
-    this.rows.arena.buf[block >>> SEGMENT_SHIFT].copy(
-      this.kernel.bytes,
-      this.startOf(slot),
-      start,
-      start + this.rowBytes,
-    );
+    const segment = block >>> SEGMENT_SHIFT;
+    const { kernel, rowBytes, rows } = this;
+    if (rowBytes > MAX_LOOPED_BYTES)
+      rows.arena.buf[segment].copy(kernel.bytes, this.startOf(slot), start, start + rowBytes);
+    else copyWords(rows.longWords(segment), start >> 3, kernel.i64, this.startOf(slot) >> 3, rowBytes >> 3);
   }
 
   /** Copies the bytes of a row into a slot. */

@@ -32,6 +32,7 @@ const MIN_LINKS = 2;
 export class VectorRows {
   readonly arena: Arena;
   readonly graphs: RowGraphs;
+  private readonly longViews: (BigInt64Array | undefined)[] = [];
 
   constructor(arena: Arena) {
     this.arena = arena;
@@ -81,6 +82,14 @@ export class VectorRows {
   openGraph(root: number): OpenGraph | null {
     const graph = this.word(root, ROOT.graph);
     return graph === 0 ? null : new OpenGraph(this.arena, graph);
+  }
+
+  /** Returns a segment of the arena as words of 64 bits. */
+  longWords(segment: number): BigInt64Array {
+    const known = this.longViews[segment];
+    if (known !== undefined) return known;
+    const { buffer, byteOffset, length } = this.arena.f64[segment];
+    return (this.longViews[segment] = new BigInt64Array(buffer, byteOffset, length));
   }
 
   dimensions(root: number): number {
