@@ -23,23 +23,23 @@ const WRITING: NamedRuns = {
   ],
   tuning: ['what each setting changes', 'node bench/server/tuning-tables.ts'],
   raft: ['a Raft group beside etcd', 'node bench/features/raft/beside-etcd.ts'],
+  'vector-sets': [
+    'the build of a graph, recall against queries a second, and memory, beside Redis 8.8',
+    'node bench/features/vector-sets.ts',
+  ],
 };
 
 const ALL = Object.values(WRITING).map(([, command]) => command);
 
 const BENCHMARKS: NamedRuns = {
   ...WRITING,
-  all: ['all of the above, in about an hour and a half: every page and table is written anew', ALL.join(' && ')],
+  all: ['all of the above, in over two hours: every page and table is written anew', ALL.join(' && ')],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   persistence: ['the price of durability and snapshots, and the time to load', 'node bench/server/persistence.ts'],
   pools: ['what threads gain for a rewrite, skein check and skein migrate', 'node bench/server/pools.ts'],
   'hit-ratio': ['how good eviction is', 'node bench/server/hit-ratio.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
   search: ['indexes, queries and the pauses that they cause, each with its goal', 'node bench/features/search.ts'],
-  'vector-sets': [
-    'the build of a graph, recall against queries a second, and memory, beside Redis 8.8',
-    'node bench/features/vector-sets.ts',
-  ],
   command: ['nanoseconds per command, without sockets', 'node bench/micro/micro-command.ts'],
   'failover-demo': ['shows a failover, and measures nothing', 'node bench/features/failover-demo.ts'],
 };

@@ -1,22 +1,24 @@
 /**
  * Vector sets beside Redis 8.8, with the default quantization and M: the build of the graph and GET meanwhile, recall
- * against queries a second, memory, the answers straight after a restart, and recall after half of the vectors were
- * replaced. It ends with the goals. A size is vectors x dimensions; the two usual ones take about an hour.
+ * against queries a second, memory, recall after half of the vectors were replaced, and the answers straight after a
+ * restart. A size is vectors x dimensions; the two usual ones take about 45 minutes. Valkey has no vector sets.
  *
- *   node bench/features/vector-sets.ts [--server skein|redis] [--queries 500] [--seconds 2] [20000x768 …]
+ *   npm run bench -- vector-sets [--queries 500] [--rounds 5] [20000x768 …]
+ *
+ * A run without options writes the tables in docs/guide/vector-sets.md.
  */
 import { parseArgs } from 'node:util';
+import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
-import { referenceServer, SKEIN } from '../../test/support/server-command.ts';
+import type { ServerCommand } from '../../test/support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';
 import { pauseFor, waitUntil } from '../../test/support/wait-until.ts';
+import { peers } from '../support/peers.ts';
+import { conditions, fillGuide } from '../support/result-page.ts';
+import { bundledSkein, print, tableHead, tableLine } from '../support/run-options.ts';
 
 const { values, positionals } = parseArgs({
-  options: {
-    server: { type: 'string' },
-    queries: { type: 'string', default: '500' },
-    seconds: { type: 'string', default: '2' },
-  },
+  options: { queries: { type: 'string', default: '500' }, rounds: { type: 'string', default: '5' } },
   allowPositionals: true,
 });
 const SIZES = positionals.length > 0 ? positionals : ['100000x768', '1000000x128'];
@@ -24,8 +26,13 @@ const TOPICS = 200;
 /** With CAS and several writers Redis builds on all cores, too. Short pipelines keep this process free for the GETs. */
 const WRITERS = 4;
 const BATCH = 8;
+/** The servers take turns with these parts of a build, because the speed of a machine changes within minutes. */
+const PARTS = 10;
 const READERS = 16;
-const EFFORTS = ['default', 16, 24, 32, 48, 64, 100, 150, 200, 400] as const;
+const EFFORTS = [16, 24, 32, 48, 64, 100, 200, 400];
+/** Both servers have this EF by default. */
+const USUAL_EFFORT = 100;
+const TURN_MS = { warm: 1500, alone: 300, together: 600 } as const;
 const QUERIES_AFTER_RESTART = 50;
 const HOUR_MS = 3_600_000;
 
@@ -53,193 +60,213 @@ const percentile = (times: number[], share: number): number =>
   times.sort((a, b) => a - b)[Math.floor((times.length - 1) * share)];
 const rounded = (number: number): number => Number(number.toPrecision(3));
 
-async function sumInInfo(client: RespClient, section: string, names: string): Promise<number> {
-  const lines = String(await client.must('INFO', section)).matchAll(new RegExp(`^(?:${names}):([\\d.]+)`, 'gm'));
-  return [...lines].reduce((sum, [, number]) => sum + Number(number), 0);
-}
-
-/** Returns the ms that `work` takes, by the clock and as the CPU time of all threads of the server. */
-async function timed(client: RespClient, work: () => Promise<unknown>): Promise<{ ms: number; cpuMs: number }> {
-  const usedMs = async (): Promise<number> => 1000 * (await sumInInfo(client, 'cpu', 'used_cpu_sys|used_cpu_user'));
-  const [cpuMs, ms] = [await usedMs(), performance.now()];
-  await work();
-  return { ms: performance.now() - ms, cpuMs: (await usedMs()) - cpuMs };
-}
-
-/** Runs `work` with connections of its own, side by side. */
-async function withClients(
-  server: ServerProcess,
-  count: number,
-  work: (client: RespClient) => Promise<void>,
-): Promise<void> {
-  const clients = await Promise.all(Array.from({ length: count }, () => server.connect()));
-  await Promise.all(clients.map(work));
-  for (const client of clients) client.close();
-}
-
-/** Sends the commands, and waits until the graph has all elements. That of Redis has them at once. */
-async function write(server: ServerProcess, count: number, commandOf: (i: number) => Command): Promise<void> {
-  let next = 0;
-  await withClients(server, WRITERS, async (client) => {
-    while (next < count) {
-      const replies = await client.pipeline(
-        Array.from({ length: Math.min(BATCH, count - next) }, () => commandOf(next++)),
-      );
-      if (replies.some((reply) => typeof reply !== 'number'))
-        throw new Error(`VADD has failed: ${JSON.stringify(replies)}`);
-    }
-    const isComplete = async (): Promise<boolean> => {
-      const words = (await client.must('VINFO', 'v')) as unknown[];
-      return !words.includes('hnsw-backlog') || words[words.indexOf('hnsw-backlog') + 1] === 0;
-    };
-    await waitUntil('the graph', isComplete, HOUR_MS, 50);
-  });
-}
-
-/** Returns the ms of GETs during `work`. Their key is in the shard of the set. */
-async function getsDuring(client: RespClient, work: Promise<void>): Promise<number[]> {
-  const times: number[] = [];
-  for (
-    let isDone = false;
-    !isDone;
-    isDone = await Promise.race([work.then(() => true), pauseFor(2).then(() => false)])
-  ) {
-    const start = performance.now();
-    await client.must('GET', '{v}other');
-    times.push(performance.now() - start);
-  }
-  return times;
-}
-
-const vsim = (query: Buffer, effort: number | string): Command => [
+const vsim = (query: Buffer, effort: number | 'TRUTH'): Command => [
   ...['VSIM', 'v', 'FP32', query],
-  ...(typeof effort === 'number' ? ['EF', effort] : effort === 'TRUTH' ? ['TRUTH'] : []),
+  ...(effort === 'TRUTH' ? [effort] : ['EF', effort]),
 ];
-
-async function answers(
-  client: RespClient,
-  queries: Buffer[],
-  effort: number | string,
-  times: number[] = [],
-): Promise<string[][]> {
-  const found: string[][] = [];
-  for (const query of queries) {
-    const start = performance.now();
-    found.push((await client.must(...vsim(query, effort))) as string[]);
-    times.push(performance.now() - start);
-  }
-  return found;
-}
 
 function recallOf(found: string[][], truth: string[][]): number {
   const right = found.flatMap((names, i) => names.filter((name) => truth[i].includes(name)));
-  return Number((right.length / (10 * found.length)).toFixed(4));
+  return right.length / (10 * found.length);
 }
 
-async function pointOfCurve(
-  server: ServerProcess,
-  client: RespClient,
-  queries: Buffer[],
-  truth: string[][],
-  effort: number | string,
-) {
-  const times: number[] = [];
-  const recall = recallOf(await answers(client, queries, effort), truth);
-  const { cpuMs } = await timed(client, () => answers(client, queries, effort, times));
-  let count = 0;
-  const endMs = performance.now() + 1000 * Number(values.seconds);
-  const { ms } = await timed(client, () =>
-    withClients(server, READERS, async (reader) => {
-      while (performance.now() < endMs) await reader.callRaw(vsim(queries[count++ % queries.length], effort));
-    }),
-  );
-  const [medianMs, perSecond] = [rounded(percentile(times, 0.5)), Math.round((1000 * count) / ms)];
-  return { effort, recall, medianMs, cpuMs: rounded(cpuMs / queries.length), perSecond };
-}
+/** One server with the set `v`, and what has been measured of it. */
+class Contender {
+  buildMs = 0;
+  readonly getMs: number[] = [];
+  bytes = 0;
+  /** By the index of the effort. */
+  recalls: number[] = [];
+  speeds: { ms: number; perSecond: number }[] = [];
+  replacedRecall = 0;
+  restarted = { recall: 0, ms: 0 };
+  private server!: ServerProcess;
+  private clients: RespClient[] = [];
+  private readonly queries: Buffer[];
+  private truth: string[][] = [];
+  private asked = 0;
 
-async function measure(servers: ServerGroup, first: ServerProcess, count: number, vectorAt: (i: number) => Buffer) {
-  const client = await first.connect();
-  const queries = Array.from({ length: Number(values.queries) }, (_, i) => vectorAt(1.5 * count + i));
-  await client.must('SET', '{v}other', 'x');
-  const emptyBytes = await sumInInfo(client, 'memory', 'used_memory');
-  let gets: number[] = [];
-  const build = await timed(client, async () => {
-    gets = await getsDuring(
-      client,
-      write(first, count, (i) => ['VADD', 'v', 'FP32', vectorAt(i), `e${i}`, 'CAS']),
-    );
-  });
-  const bytes = Math.round(((await sumInInfo(client, 'memory', 'used_memory')) - emptyBytes) / count);
-  const truth = await answers(client, queries, 'TRUTH');
-  const curve = [];
-  for (const effort of EFFORTS) curve.push(await pointOfCurve(first, client, queries, truth, effort));
-  await write(first, count / 2, (i) => ['VADD', 'v', 'FP32', vectorAt(count + i), `e${2 * i}`, 'CAS']);
-  const newTruth = await answers(client, queries, 'TRUTH');
-  const replacedRecall = recallOf(await answers(client, queries, 'default'), newTruth);
-  await client.must('SAVE');
-  await first.kill();
-  const restarted = await servers.add(await first.restart({ readyWithinMs: HOUR_MS })).connect();
-  const times: number[] = [];
-  const restartRecall = recallOf(
-    await answers(restarted, queries.slice(0, QUERIES_AFTER_RESTART), 'default', times),
-    newTruth,
-  );
-  const figures = {
-    'build s': rounded(build.ms / 1000),
-    'build CPU µs per vector': Math.round((1000 * build.cpuMs) / count),
-    'GET p99 ms during the build': rounded(percentile(gets, 0.99)),
-    'bytes per vector': bytes,
-    'recall after half were replaced': replacedRecall,
-    'recall straight after a restart': restartRecall,
-    'median ms straight after a restart': rounded(percentile(times, 0.5)),
-  };
-  return { figures, curve };
-}
+  constructor(queries: Buffer[]) {
+    this.queries = queries;
+  }
 
-type Result = Awaited<ReturnType<typeof measure>>;
+  async start(command: ServerCommand): Promise<void> {
+    await this.use(await servers.start({ command, hasDefaults: true, options: { save: '', appendonly: 'no' } }));
+    await this.clients[0].must('SET', '{v}other', 'x');
+    this.bytes = -(await this.usedBytes());
+  }
 
-/** Compares Redis at its default EF with the least EF of Skein whose recall is no lower. */
-function goalsOf(skein: Result, redis: Result): Record<string, unknown>[] {
-  const [theirs] = redis.curve;
-  const ours = skein.curve.slice(1).find(({ recall }) => recall >= theirs.recall);
-  const ratio = (name: keyof Result['figures']): number => skein.figures[name] / redis.figures[name];
-  const loss = skein.curve[0].recall - skein.figures['recall after half were replaced'];
-  const goals: [string, number, '≤' | '≥', number][] = [
-    [`time of a query, at EF ${ours?.effort}`, (ours?.medianMs ?? Number.NaN) / theirs.medianMs, '≤', 1],
-    [`queries a second from ${READERS} clients`, (ours?.perSecond ?? Number.NaN) / theirs.perSecond, '≥', 1],
-    ['from the first VADD until the graph is complete', ratio('build s'), '≤', 1],
-    ['bytes per vector', ratio('bytes per vector'), '≤', 1.3],
-    ['recall that is lost when half of the vectors are replaced', loss, '≤', 0.02],
-  ];
-  return goals.map(([what, value, relation, limit]) => {
-    return {
-      what,
-      value: rounded(value),
-      goal: `${relation} ${limit}`,
-      met: relation === '≤' ? value <= limit : value >= limit,
+  private async use(server: ServerProcess): Promise<void> {
+    this.server = server;
+    this.clients = await Promise.all(Array.from({ length: READERS }, () => server.connect()));
+  }
+
+  private async usedBytes(): Promise<number> {
+    return Number(/^used_memory:(\d+)/m.exec(String(await this.clients[0].must('INFO', 'memory')))![1]);
+  }
+
+  /** Sets elements [first, end), and waits until the graph has all of them. That of Redis has them at once. */
+  private async write(first: number, end: number, elementOf: (i: number) => [Buffer, string]): Promise<void> {
+    const send = async (client: RespClient): Promise<void> => {
+      while (first < end) {
+        const batch = Array.from({ length: Math.min(BATCH, end - first) }, () => elementOf(first++));
+        const replies = await client.pipeline(batch.map((element) => ['VADD', 'v', 'FP32', ...element, 'CAS']));
+        if (replies.some((reply) => typeof reply !== 'number'))
+          throw new Error(`VADD has failed: ${JSON.stringify(replies)}`);
+      }
     };
-  });
+    const isComplete = async (): Promise<boolean> => {
+      const words = (await this.clients[0].must('VINFO', 'v')) as unknown[];
+      return !words.includes('hnsw-backlog') || words[words.indexOf('hnsw-backlog') + 1] === 0;
+    };
+    await Promise.all(this.clients.slice(0, WRITERS).map(send));
+    await waitUntil('the graph', isComplete, HOUR_MS, 50);
+  }
+
+  /** Adds vectors [first, end), and meanwhile reads a key in the shard of the set. */
+  async build(first: number, end: number, vectorAt: (i: number) => Buffer): Promise<void> {
+    let isDone = false;
+    const beganMs = performance.now();
+    const write = async (): Promise<void> => {
+      await this.write(first, end, (i) => [vectorAt(i), `e${i}`]).finally(() => (isDone = true));
+      this.buildMs += performance.now() - beganMs;
+    };
+    const read = async (): Promise<void> => {
+      for (; !isDone; await pauseFor(2)) {
+        const sentMs = performance.now();
+        await this.clients[WRITERS].must('GET', '{v}other');
+        this.getMs.push(performance.now() - sentMs);
+      }
+    };
+    await Promise.all([write(), read()]);
+  }
+
+  private async answers(effort: number | 'TRUTH'): Promise<string[][]> {
+    return (await Promise.all(
+      this.queries.map((query, i) => this.clients[i % READERS].must(...vsim(query, effort))),
+    )) as string[][];
+  }
+
+  async examine(): Promise<void> {
+    this.bytes += await this.usedBytes();
+    this.truth = await this.answers('TRUTH');
+    for (const effort of EFFORTS) this.recalls.push(recallOf(await this.answers(effort), this.truth));
+  }
+
+  /** Returns the ms of each query that `clients` have asked during `ms`, one after the other. */
+  private async ask(clients: number, effort: number, ms: number): Promise<number[]> {
+    const times: number[] = [];
+    const endMs = performance.now() + ms;
+    const ask = async (client: RespClient): Promise<void> => {
+      for (let sentMs = performance.now(); sentMs < endMs; sentMs = performance.now()) {
+        await client.must(...vsim(this.queries[this.asked++ % this.queries.length], effort));
+        times.push(performance.now() - sentMs);
+      }
+    };
+    await Promise.all(this.clients.slice(0, clients).map(ask));
+    return times;
+  }
+
+  async speedsOfTurn(): Promise<Contender['speeds']> {
+    await this.ask(READERS, USUAL_EFFORT, TURN_MS.warm);
+    const speeds: Contender['speeds'] = [];
+    for (const effort of EFFORTS) {
+      const beganMs = performance.now();
+      const { length } = await this.ask(READERS, effort, TURN_MS.together);
+      speeds.push({ ms: 0, perSecond: (1000 * length) / (performance.now() - beganMs) });
+    }
+    for (const [i, effort] of EFFORTS.entries()) speeds[i].ms = median(await this.ask(1, effort, TURN_MS.alone));
+    return speeds;
+  }
+
+  async replaceHalf(count: number, vectorAt: (i: number) => Buffer): Promise<void> {
+    await this.write(0, count / 2, (i) => [vectorAt(count + i), `e${2 * i}`]);
+    this.truth = await this.answers('TRUTH');
+    this.replacedRecall = recallOf(await this.answers(USUAL_EFFORT), this.truth);
+  }
+
+  /** Ends the server afterwards, because Skein would go on building. */
+  async restart(): Promise<void> {
+    await this.clients[0].must('SAVE');
+    await this.server.kill();
+    await this.use(servers.add(await this.server.restart({ readyWithinMs: HOUR_MS })));
+    const [found, times]: [string[][], number[]] = [[], []];
+    for (const query of this.queries.slice(0, QUERIES_AFTER_RESTART)) {
+      const sentMs = performance.now();
+      found.push((await this.clients[0].must(...vsim(query, USUAL_EFFORT))) as string[]);
+      times.push(performance.now() - sentMs);
+    }
+    this.restarted = { recall: recallOf(found, this.truth), ms: median(times) };
+    await this.server.kill();
+  }
+}
+
+/** Returns Skein and Redis. */
+async function measure(count: number, dimensions: number): Promise<Contender[]> {
+  const vectorAt = makeVectors(1.5 * count + Number(values.queries), dimensions);
+  const queries = Array.from({ length: Number(values.queries) }, (_, i) => vectorAt(1.5 * count + i));
+  const both = [new Contender(queries), new Contender(queries)];
+  await both[0].start(await bundledSkein());
+  await both[1].start(peers()[0][1]);
+  await inTurns(both, PARTS, (one, part) => one.build((part * count) / PARTS, ((part + 1) * count) / PARTS, vectorAt));
+  for (const one of both) await one.examine();
+  const turns = await inTurns(both, Number(values.rounds), (one) => one.speedsOfTurn());
+  for (const [i, one] of both.entries())
+    one.speeds = EFFORTS.map((_, effort) => mediansOf(turns[i].map((speeds) => speeds[effort])));
+  await Promise.all(both.map((one) => one.replaceHalf(count, vectorAt)));
+  for (const one of both) await one.restart();
+  await servers.removeAll();
+  return both;
+}
+
+/** Queries compare Redis at its default EF with the least EF of Skein whose recall is no lower. */
+function summaryOf([skein, redis]: Contender[], count: number): string[] {
+  const usual = EFFORTS.indexOf(USUAL_EFFORT);
+  const matched = skein.recalls.findIndex((recall) => recall >= redis.recalls[usual]);
+  const speedOf = (one: Contender) => one.speeds[one === skein ? matched : usual] ?? { ms: NaN, perSecond: NaN };
+  const ratio = (what: string, of: (one: Contender) => number, goal = ''): string =>
+    tableLine([what, rounded(of(skein)), rounded(of(redis)), (of(skein) / of(redis)).toFixed(2), goal]);
+  const recall = (what: string, of: (one: Contender) => number, goal = ''): string =>
+    tableLine([what, of(skein).toFixed(3), of(redis).toFixed(3), '', goal]);
+  return [
+    tableHead(['', 'Skein', 'Redis 8.8', '× Redis', 'goal']),
+    ratio(`ms of a query, with EF ${EFFORTS[matched]} and ${USUAL_EFFORT}`, (one) => speedOf(one).ms, '≤ 1'),
+    ratio(`queries a second from ${READERS} clients, with the same`, (one) => speedOf(one).perSecond, '≥ 1'),
+    ratio('seconds until the graph is complete', (one) => one.buildMs / 1000, '≤ 1'),
+    ratio('p99 of GET meanwhile, ms', (one) => percentile(one.getMs, 0.99)),
+    ratio('bytes per vector', (one) => one.bytes / count, '≤ 1.3'),
+    recall('recall that is lost when half are replaced', (one) => one.recalls[usual] - one.replacedRecall, '≤ 0.02'),
+    recall(`recall of the first ${QUERIES_AFTER_RESTART} queries after a restart`, (one) => one.restarted.recall),
+    ratio('ms of such a query', (one) => one.restarted.ms),
+  ];
+}
+
+function curveOf(both: Contender[]): string[] {
+  const cells = ({ recalls, speeds }: Contender, i: number) => [
+    recalls[i].toFixed(3),
+    rounded(speeds[i].ms),
+    rounded(speeds[i].perSecond),
+  ];
+  return [
+    tableHead(['EF', 'Skein: recall', 'ms', 'a second', 'Redis 8.8: recall', 'ms', 'a second']),
+    ...EFFORTS.map((effort, i) => tableLine([effort, ...both.flatMap((one) => cells(one, i))])),
+  ];
 }
 
 const servers = new ServerGroup();
 try {
+  const lines = [conditions(), `Times of queries are medians of ${values.rounds} alternating runs.`];
   for (const size of SIZES) {
     const [count, dimensions] = size.split('x').map(Number);
-    if (!(count % 2 === 0 && dimensions > 0)) throw new Error(`${size} is no even count, an x, and the dimensions`);
-    const vectorAt = makeVectors(1.5 * count + Number(values.queries), dimensions);
-    const results: Record<string, Result> = {};
-    for (const [name, command] of Object.entries({ skein: SKEIN, redis: referenceServer('redis-8.8') })) {
-      if (values.server !== undefined && values.server !== name) continue;
-      if (command === null) throw new Error('Redis 8.8 is not installed: run test/compat/install-references.sh');
-      const server = await servers.start({ command, hasDefaults: true, options: { save: '', appendonly: 'no' } });
-      results[name] = await measure(servers, server, count, vectorAt);
-      await servers.removeAll();
-      console.log(`\n${name}, ${count} vectors of ${dimensions} numbers`);
-      console.table(results[name].figures);
-      console.table(results[name].curve);
-    }
-    if (values.server === undefined) console.table(goalsOf(results['skein'], results['redis']));
+    if (!(count % PARTS === 0 && dimensions > 0))
+      throw new Error(`${size} is no multiple of ${PARTS}, an x, and the dimensions`);
+    const both = await measure(count, dimensions);
+    const title = `**${count.toLocaleString('en')} vectors of ${dimensions} numbers**`;
+    const tables = ['', title, '', ...summaryOf(both, count), '', ...curveOf(both)];
+    print(...tables);
+    lines.push(...tables);
   }
+  fillGuide('vector-sets.md', new Map([['vector-sets', lines.join('\n')]]));
 } finally {
   await servers.removeAll();
 }

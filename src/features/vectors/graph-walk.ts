@@ -7,7 +7,7 @@ import type { RowDistances } from './row-distances.ts';
 
 /** What a walk keeps for each row that it has met, with the room that its arrays leave. */
 export const BYTES_PER_MET_ROW = 48;
-const MIN_PASSING_WIDTH = 4;
+const MIN_PASSING_WIDTH = 8;
 const FIRST_CAPACITY = 256;
 const NANOS_PER_LIST = 300;
 
@@ -22,7 +22,7 @@ export interface Neighbours {
  * no way, so a walk that follows only the best row would often end in the wrong one.
  */
 export function passingWidth(layer: number, width: number): number {
-  return Math.max(MIN_PASSING_WIDTH, Math.ceil(width / 6 ** layer));
+  return layer === 0 ? width : Math.max(MIN_PASSING_WIDTH, Math.ceil(width / (6 * layer)));
 }
 
 function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numbers): Numbers {

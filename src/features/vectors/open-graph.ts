@@ -83,7 +83,8 @@ export class OpenGraph {
   /** The atomic load comes before the reads of the links that the row has got (rule "plain accesses keep no order"). */
   private linkedIn(group: number): number {
     const at = this.directoryAt + group * GROUP_WORDS;
-    return this.directory[at + GROUP.present] & ~Atomics.load(this.directory, at + GROUP.pending) & ALL_ROWS;
+    const present = this.directory[at + GROUP.present] & ALL_ROWS;
+    return present && present & ~Atomics.load(this.directory, at + GROUP.pending);
   }
 
   isLinked(row: number): boolean {

@@ -190,6 +190,7 @@ export class RowGraphs {
     }
     this.setWord(graph, GRAPH.pending, this.word(graph, GRAPH.rows));
     this.setWord(graph, GRAPH.loose, 0);
+    this.setWord(graph, GRAPH.cursor, 0);
     this.setSweep(graph, 0, 0);
     this.add(graph, GRAPH.restarts, 1);
   }
