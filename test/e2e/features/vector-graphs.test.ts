@@ -45,12 +45,18 @@ async function isComplete(client: RespClient): Promise<boolean> {
   return ofSet === 0 && (await numberAfter(client, 'hnsw_backlog', 'FT.INFO', 'i')) === 0;
 }
 
+/** Others may write meanwhile, so a hit is a true one if exact searches find it before and afterwards. */
 async function expectRecall(client: RespClient): Promise<void> {
-  const [found, truth] = await Promise.all(
-    [false, true].map((isExact) => client.pipeline(queries.flatMap((blob) => searches(blob, isExact)))),
-  );
-  expect(truth.map((reply) => namesIn(reply).length)).toEqual(truth.map(() => 10));
-  expect(recallOf(found.map(namesIn), truth.map(namesIn))).toBeGreaterThan(0.97);
+  const [found, truth]: string[][][] = [[], []];
+  for (const blob of queries)
+    for (const kind of [0, 1]) {
+      const replies = await client.pipeline([true, false, true].map((isExact) => searches(blob, isExact)[kind]));
+      const [before, approximate, after] = replies.map(namesIn);
+      expect([before.length, approximate.length, after.length]).toEqual([10, 10, 10]);
+      found.push(approximate);
+      truth.push(before.filter((name) => after.includes(name)));
+    }
+  expect(recallOf(found, truth)).toBeGreaterThan(0.97);
 }
 
 async function fill(client: RespClient): Promise<void> {
