@@ -145,7 +145,7 @@ export abstract class RdbWalk {
         throw new UnknownRdbError('a module has attached data to a key', ADVICE_FOR_MODULES);
     }
     // No key follows, so reading one would make a sound file look damaged.
-    if (code >= FIRST_OPCODE) refuseOpcode(code);
+    if (code >= FIRST_OPCODE && !isKnownRdbType(code, reader)) refuseOpcode(code);
     this.readEntry(rdbTypeOf(code, reader.isValkey));
     this.expiry = NO_EXPIRY;
     this.idleSeconds = this.frequency = -1;
