@@ -24,7 +24,8 @@ merged = search.hybrid_search(
 )
 merged = vars(merged) if is_resp2 else merged
 check([merged['total_results'], merged['warnings'], merged['execution_time'] > 0], [1, [], True])
-check(merged['results'], [{'t': b'red shoes', '__score': b'1'}])
+# redis-py decodes the values of this reply only in RESP3.
+check(merged['results'], [{'t': b'red shoes', '__score': b'1'} if is_resp2 else {'t': 'red shoes', '__score': '1'}])
 
 found = search.search(Query('shoe').return_field('t').highlight(tags=('[', ']')).summarize(sep='|', context_len=4))
 check(found.docs[0].t if is_resp2 else found['results'][0]['extra_attributes']['t'], 'red [shoes]|')

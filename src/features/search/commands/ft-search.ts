@@ -92,10 +92,11 @@ export function* ftSearch(call: SearchCall): Steps {
   const request = new SearchRequest(call);
   const query = parseQuery(text, index, request);
   const count = request.limit === 0 ? 0 : request.offset + request.limit;
-  const best = yield* bestHits(call, query, request.contents(call), request.order(index, query), count);
+  const contents = request.contents(call);
+  const best = yield* bestHits(call, query, contents, request.order(index, query), count);
   const hits = best.hits.slice(request.offset);
   if (request.marks.isUsed && request.hasContent)
-    yield* call.timedSteps(query.timeoutMs, request.marks.apply(hits, query, request.returned));
+    yield* call.timedSteps(query.timeoutMs, request.marks.apply(hits, query, contents));
   if (reply.resp === 3) {
     reply.map(5);
     reply.simple('attributes');

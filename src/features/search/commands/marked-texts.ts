@@ -4,8 +4,7 @@ import { BestItems } from '../../vectors/best-items.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { MAX_LOADED_BYTES } from '../index/key-reader.ts';
 import { eachWord, IS_WORD_BYTE } from '../index/tokens.ts';
-import type { Hit } from '../query/find-hits.ts';
-import type { LoadedField } from '../query/load-fields.ts';
+import type { Hit, HitContents } from '../query/find-hits.ts';
 import { queryWords, WordFinder } from '../query/query-words.ts';
 import type { Query } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
@@ -77,6 +76,7 @@ export class TextMarks {
   }
 
   private takeFields(words: Words, before: Chosen): Chosen {
+    if (!this.index.allowsMarks) throw new SearchError('HIGHLIGHT and SUMMARIZE need an index without NOHL');
     if (before !== null) throw new SearchError('HIGHLIGHT and SUMMARIZE can each be given only once');
     const named = (words.takes('FIELDS') ? words.list('FIELDS') : []).map((name) => {
       const field = this.index.field(name);
@@ -87,21 +87,23 @@ export class TextMarks {
     return new Set(fields.filter(({ type, flags }) => type === 'TEXT' && !flags.has('NOINDEX')));
   }
 
-  /** Changes the fields of the hits. `returned` are those of RETURN, or null without it. */
-  *apply(hits: readonly Hit[], query: Query, returned: readonly LoadedField[] | null): Steps {
+  /** Changes the fields of the hits. They were loaded as `contents` says. */
+  *apply(hits: readonly Hit[], query: Query, contents: HitContents): Steps {
     const { index, budget } = this;
-    if (index.isJson && returned === null)
+    if (index.isJson && contents.loadsAll)
       throw new SearchError('ERR HIGHLIGHT and SUMMARIZE need RETURN with the fields of a JSON document');
-    const byPath = new Map(
-      [...(this.highlighted ?? []), ...(this.summarized ?? [])].map((field) => [field.path, field]),
-    );
-    const sources = new Map(returned?.map(({ name, source }) => [name, source]));
+    const chosen = new Set([...(this.highlighted ?? []), ...(this.summarized ?? [])]);
+    // Of several fields with one path, one with stems finds all that the others find.
+    const byPath = new Map<string, Field>();
+    for (const field of chosen)
+      if (!byPath.has(field.path) || !field.flags.has('NOSTEM')) byPath.set(field.path, field);
+    const named = new Map(contents.fields.map(({ name, source, field }) => [name, field ?? byPath.get(source)]));
     const finder = new WordFinder(queryWords(query.filter), index.language, budget);
     for (const { fields } of hits)
       for (const [name, text] of fields) {
         if (budget.needsPause(WORK.word)) yield NO_LATCH;
-        const field = byPath.get(sources.get(name) ?? name);
-        if (field === undefined) continue;
+        const field = named.has(name) ? named.get(name) : byPath.get(name);
+        if (field === undefined || !chosen.has(field)) continue;
         const matches = yield* this.matchesIn(text, field, finder);
         const tags = this.highlighted?.has(field) ? this.tags : ['', ''];
         const marked = new MarkedText(text, matches, tags, budget);

@@ -112,6 +112,8 @@ export class IndexDefinition {
   prefixes: readonly string[] = [''];
   stopWords = DEFAULT_STOP_WORDS;
   language = ENGLISH;
+  /** False with NOHL, which refuses HIGHLIGHT and SUMMARIZE. */
+  allowsMarks = true;
   /** The score of each document, by which that of a hit is multiplied. */
   score = 1;
   /** The index is dropped when it was not used for this long. It is 0 for an index that stays. */
@@ -156,7 +158,8 @@ export class IndexDefinition {
     else if (words.takes('LANGUAGE')) this.language = takeLanguage(words);
     else if (words.takes('INDEXALL')) words.choice('INDEXALL', ['ENABLE', 'DISABLE']);
     else if (words.takes('SCORE')) this.score = words.number('SCORE');
-    else if (!words.takes('MAXTEXTFIELDS') && !words.takes('NOHL')) throw words.unknown();
+    else if (words.takes('NOHL')) this.allowsMarks = false;
+    else if (!words.takes('MAXTEXTFIELDS')) throw words.unknown();
     if (!(this.score >= 0 && this.score <= 1)) throw new SearchError('Invalid score');
   }
 

@@ -1,6 +1,7 @@
 /** Reads the arguments of FT.HYBRID: its two searches, how they are combined, and the steps of an aggregation. */
 import { NUMBER_BYTES } from '../../vectors/distances.ts';
 import { AggregateRequest } from '../aggregate/plan.ts';
+import { KEY_FIELD } from '../query/load-fields.ts';
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
 import type { Query } from '../query/syntax.ts';
@@ -75,7 +76,7 @@ export class HybridRequest {
     if (!words.takes('YIELD_SCORE_AS')) return false;
     const name = words.next('YIELD_SCORE_AS');
     if (this.names[score] !== undefined) throw new SearchError('Duplicate YIELD_SCORE_AS argument');
-    if (this.call.index.field(name) !== undefined || Object.values(this.names).includes(name))
+    if (this.call.index.field(name) !== undefined || [KEY_FIELD, ...Object.values(this.names)].includes(name))
       throw new SearchError(`Property \`${shown(name)}\` already exists`);
     this.names[score] = name;
     return true;

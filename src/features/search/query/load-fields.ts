@@ -1,6 +1,6 @@
 /** Which fields a hit has, and how they are read. All texts are latin1. */
 import type { Path } from '../../json/path/path-syntax.ts';
-import { type IndexDefinition, jsonPathOf } from '../definitions/schema.ts';
+import { type Field, type IndexDefinition, jsonPathOf } from '../definitions/schema.ts';
 import type { KeyReader } from '../index/key-reader.ts';
 import type { SearchCall } from '../search-call.ts';
 
@@ -14,6 +14,8 @@ export interface LoadedField {
   readonly source: string;
   /** It is null for a hash, and for a name that stands for nothing in a document. */
   readonly jsonPath: Path | null;
+  /** The field of the schema by whose name it was asked for, if any. */
+  readonly field?: Field;
 }
 
 /**
@@ -22,7 +24,7 @@ export interface LoadedField {
  */
 export function fieldToLoad({ index, budget }: SearchCall, nameOrPath: string, name = nameOrPath): LoadedField {
   const field = index.field(nameOrPath);
-  if (field !== undefined) return { name, source: field.path, jsonPath: field.jsonPath };
+  if (field !== undefined) return { name, source: field.path, jsonPath: field.jsonPath, field };
   const isPath = index.isJson && nameOrPath.startsWith('$');
   return { name, source: nameOrPath, jsonPath: isPath ? jsonPathOf(nameOrPath, budget) : null };
 }

@@ -5,7 +5,7 @@
  *   member   | text in lower case | 0 | text, unless it is the same | 0 | payload | letters, 16 bits | score, Float32 |
  *
  * Invariant 1: no text has the byte 0. So the members of the texts with a prefix are neighbours, and each text is found
- *              by the beginning of its member.
+ *              by its name: the member up to the second 0.
  * Invariant 2: no score is NaN.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
@@ -31,9 +31,6 @@ export interface Suggestion {
   readonly payload: Buffer;
 }
 
-/** The ranks from `from` to `to` - 1. */
-export type Ranks = readonly [from: number, to: number];
-
 /** Returns the one object for all dictionaries of this keyspace's shard. */
 export function dictionariesOf(ks: Keyspace): Dictionaries {
   return ks.values.kind(TYPE_SUGGESTIONS) as Dictionaries;
@@ -44,14 +41,14 @@ export function lettersOf(text: string): string[] {
   return text.match(/.[\x80-\xbf]*/gs) ?? [];
 }
 
-function beginningOf(text: string): string {
+function nameOfText(text: string): string {
   const lower = lowerCase(text);
   return `${lower}\0${lower === text ? '' : text}\0`;
 }
 
 /** Returns the member of a suggestion whose text keeps invariant 1, in a buffer of its own. */
 export function memberOf({ text, score, payload }: Suggestion): Buffer {
-  const member = Buffer.concat([Buffer.from(beginningOf(text), 'latin1'), payload, Buffer.alloc(TAIL_BYTES)]);
+  const member = Buffer.concat([Buffer.from(nameOfText(text), 'latin1'), payload, Buffer.alloc(TAIL_BYTES)]);
   member.writeUInt16LE(lettersOf(text).length, member.length - TAIL_BYTES);
   member.writeFloatLE(score, member.length - SCORE_BYTES);
   return member;
@@ -80,17 +77,35 @@ export class Dictionaries implements ValueKind {
 
   /** Returns the entry of a text, or 0. */
   find(root: number, text: string): number {
-    const beginning = beginningOf(text);
-    const entry = text.includes('\0') ? 0 : this.entryAt(root, this.countBefore(root, beginning));
-    return entry !== 0 && this.member(entry).toString('latin1', 0, beginning.length) === beginning ? entry : 0;
+    return text.includes('\0') ? 0 : this.findName(root, nameOfText(text));
   }
 
-  /** Returns the ranks of the members that begin with these bytes. */
-  withPrefix(root: number, prefix: string): Ranks {
+  /** Returns the entry with a name, or 0. */
+  findName(root: number, name: string): number {
+    const entry = this.entryAt(root, this.countBefore(root, name));
+    return entry !== 0 && this.nameOf(entry) === name ? entry : 0;
+  }
+
+  /** Returns the member up to its payload, as latin1. Names are unique, and have the order of their members. */
+  nameOf(entry: number): string {
+    const buf = this.arena.buf[entry >>> SEGMENT_SHIFT];
+    const start = this.index.memberStart(entry);
+    return buf.toString('latin1', start, buf.indexOf(0, buf.indexOf(0, start) + 1) + 1);
+  }
+
+  /** Counts the members that come before these bytes. */
+  countBefore(root: number, bytes: string): number {
+    this.range.buf = Buffer.from(bytes, 'latin1');
+    this.range.minEnd = bytes.length;
+    return this.index.countBelowLex(root, this.range);
+  }
+
+  /** Counts the members that come before these bytes or begin with them. */
+  countUpTo(root: number, prefix: string): number {
     let end = prefix.length;
     while (prefix[end - 1] === '\xff') end--;
-    const behind = prefix.slice(0, end - 1) + String.fromCharCode(prefix.charCodeAt(end - 1) + 1);
-    return [this.countBefore(root, prefix), end === 0 ? this.count(root) : this.countBefore(root, behind)];
+    if (end === 0) return this.count(root);
+    return this.countBefore(root, prefix.slice(0, end - 1) + String.fromCharCode(prefix.charCodeAt(end - 1) + 1));
   }
 
   /** Returns the entry at a rank, or 0 behind the last. */
@@ -150,11 +165,5 @@ export class Dictionaries implements ValueKind {
 
   private endOf(entry: number): number {
     return this.index.memberStart(entry) + this.index.memberBytes(entry);
-  }
-
-  private countBefore(root: number, bytes: string): number {
-    this.range.buf = Buffer.from(bytes, 'latin1');
-    this.range.minEnd = bytes.length;
-    return this.index.countBelowLex(root, this.range);
   }
 }

@@ -3,7 +3,9 @@
  * result of a write depends on nothing but the dictionary and the arguments, so each is its own record.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { CommandError } from '../../../engine/api/command-error.ts';
 import { type CommandSpec, replyingErrors } from '../../../engine/api/command-spec.ts';
+import { inOnePiece, type Steps } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import {
   commandFamily,
@@ -21,7 +23,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, GENERIC_EVENT, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import { SearchError } from '../search-error.ts';
-import { bestCompletions } from './completions.ts';
+import { type Completion, type CompletionRequest, CompletionSearch } from './completions.ts';
 import {
   dictionariesOf,
   MAX_PAYLOAD_BYTES,
@@ -41,8 +43,6 @@ const EVENT = keyEvents(EVENT_CLASS.module, ['ft.sugadd', 'ft.sugdel'] as const)
 /** The memory for an entry and for the growth of the keyspace's table. */
 const SLACK_BYTES = 1 << 20;
 const DEFAULT_COMPLETIONS = 5;
-/** The budget counts each suggestion as data of this length. */
-const BYTES_PER_SUGGESTION = 32;
 const NO_PAYLOAD = Buffer.alloc(0);
 
 /** Returns the root of an entry that was just looked up, or 0 for entry 0. Throws WRONGTYPE. */
@@ -131,14 +131,53 @@ function readOptions(args: Args): { isFuzzy: boolean; withScores: boolean; withP
   return options;
 }
 
+/** Returns the root of the key, or 0. A step of a read records nothing, so it leaves an expired key to the handler. */
+function peekRoot(ctx: CommandContext): number {
+  const { buf, starts, ends } = ctx.args;
+  const ks = ctx.spaces[ctx.shardOfArg[1]];
+  const entry = ks.find(ctx.db, ctx.hashes[1], buf, starts[1], ends[1]);
+  return entry === 0 || ctx.isExpired(ks, entry) || ks.typeOf(entry) !== TYPE_SUGGESTIONS ? 0 : ks.structure(entry);
+}
+
+/** Returns the finished search, an error for the handler to reply with, or null if the handler has to search. */
+function* suggetSteps(ctx: CommandContext, args: Args): Steps<CompletionSearch | CommandError | null> {
+  const prefix = textArgument(args);
+  // A client with CLIENT TRACKING keeps the reply until the next change, so the reply must show all earlier ones.
+  if (prefix === null || ctx.session!.tracking !== null) return null;
+  const shard = ctx.shardOfArg[1];
+  try {
+    const search = new CompletionSearch(
+      dictionariesOf(ctx.spaces[shard]),
+      { ...readOptions(args), prefix },
+      ctx.budget,
+    );
+    yield shard;
+    return (yield* search.run(shard, () => peekRoot(ctx))) ? search : null;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return error;
+  }
+}
+
+/** Searches now if there were no steps, as in transactions and scripts, or if their result is out of date. */
+function completionsOf(ctx: CommandContext, root: number, request: CompletionRequest): Completion[] {
+  const outcome = ctx.stepsResult as CompletionSearch | CommandError | null | undefined;
+  if (outcome instanceof CommandError) throw outcome;
+  const found = outcome?.completions(root) ?? null;
+  if (found !== null) return found;
+  const search = new CompletionSearch(dictionariesOf(ctx.ks), request, ctx.budget);
+  const steps = search.run(ctx.ks.shard, () => root);
+  inOnePiece(ctx, steps);
+  return search.completions(root)!;
+}
+
 function ftSugget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const { isFuzzy, withScores, withPayloads, max } = readOptions(args);
   const root = rootOf(ctx, ctx.findRead(1));
   const prefix = textArgument(args);
   if (root === 0 || prefix === null) return reply.emptyArray();
   const dictionaries = dictionariesOf(ctx.ks);
-  ctx.budget.allowFor(ctx.hashOf(1), dictionaries.count(root) * BYTES_PER_SUGGESTION);
-  const completions = bestCompletions(dictionaries, root, { prefix, isFuzzy, max }, ctx.budget);
+  const completions = completionsOf(ctx, root, { prefix, isFuzzy, max });
   reply.array(completions.length * (1 + +withScores + +withPayloads));
   for (const { entry, score } of completions) {
     const { text: found, payload } = suggestionOf(dictionaries.member(entry));
@@ -181,13 +220,16 @@ export const SUGGESTION_COMMANDS: readonly CommandSpec[] = [
   }),
   family('ft.sugget', '1.0.0', -3, ['readonly', 'module'], READ, {
     summary: 'Returns the best suggestions that begin with a prefix.',
-    complexity: 'O(M + log N) for M of N suggestions with the prefix',
+    complexity: 'O(M + log N) for M of N suggestions with the prefix, in steps',
     arguments: [
       keyArgument(),
       text('prefix'),
       ...['FUZZY', 'WITHSCORES', 'WITHPAYLOADS'].map((word) => optionalToken(word)),
       option('MAX', integer('count')),
     ],
+    steps: suggetSteps,
+    sharesSteps: true,
+    runsOnClientThread: true,
     run: replyingErrors(ftSugget),
   }),
   family('ft.suglen', '1.0.0', 2, ['readonly', 'module'], READ, {

@@ -10,6 +10,6 @@ export const LARGE_SUGGESTIONS: LargeGroup = {
   cases: [
     many('ft.sugadd', (i) => ['FT.SUGADD', 't', text(i), 1, 'INCR'], ON_COPY),
     many('ft.sugdel', (i) => ['FT.SUGDEL', 't', text(i)], ON_COPY),
-    one('ft.sugget', (n) => ['FT.SUGGET', 'a', 'test', 'FUZZY', 'MAX', n]),
+    one('ft.sugget', (n) => ['FT.SUGGET', 'a', 'test', 'FUZZY', 'MAX', Math.floor(n / 7)]),
   ],
 };

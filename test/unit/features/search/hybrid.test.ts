@@ -1,5 +1,6 @@
 /** The forms of FT.HYBRID. search-model.ts compares its hits with a plain scan. */
 import { expect, test } from 'vitest';
+import { linkAll, randomNumbers, recallOf } from '../vectors/graph-checks.ts';
 import { blobOf, SearchServer } from './search-server.ts';
 
 const server = new SearchServer({ shards: 3 });
@@ -52,6 +53,44 @@ test('the reply counts all merged hits, and has ten of them', () => {
   ]);
 });
 
+test('the nearest of several vectors counts', () => {
+  const json = new SearchServer();
+  json.line(`FT.CREATE i ON JSON SCHEMA ${vector('$.e[*]', 'L2')}`);
+  json.line('JSON.SET d $ {"e":[[1,0],[0,1]]}');
+  for (const method of ['KNN 2 K 1', 'RANGE 2 RADIUS 1']) {
+    const reply = json.line(
+      `FT.HYBRID i SEARCH x VSIM @$.e[*] $q ${method} YIELD_SCORE_AS s LOAD 1 @s PARAMS 2 q`,
+      blobOf([0, 2]),
+    );
+    expect((reply as unknown[])[3]).toEqual([['s', '0.5']]);
+  }
+});
+
+test('the options of VSIM reach the graph', () => {
+  const large = new SearchServer({ journalled: false });
+  const random = randomNumbers();
+  const nextBlob = (): Buffer => blobOf(Array.from({ length: 32 }, random));
+  const options = 'TYPE FLOAT32 DIM 32 DISTANCE_METRIC L2';
+  large.line(
+    `FT.CREATE i SCHEMA v VECTOR HNSW 10 ${options} M 4 EF_CONSTRUCTION 20 v AS flat VECTOR FLAT 6 ${options}`,
+  );
+  for (let i = 0; i < 2000; i++) large.call('HSET', i, 'v', nextBlob());
+  large.indexBytes();
+  linkAll(large.access.spaces[0].index!.arena);
+  const queries = Array.from({ length: 20 }, nextBlob);
+  const hits = (field: string, words: string): string[][] =>
+    queries.map((blob) => {
+      const reply = large.line(`FT.HYBRID i SEARCH none VSIM ${field} $q ${words} PARAMS 2 q`, blob) as string[][][];
+      return reply[3].map(([, key]) => key);
+    });
+  const recall = (words: string): number => recallOf(hits('@v', words), hits('@flat', words));
+  const narrow = recall('KNN 2 K 10');
+  expect(recall('KNN 4 K 10 EF_RUNTIME 100')).toBeGreaterThan(narrow + 0.1);
+  expect(recall('KNN 2 K 10 FILTER * POLICY BATCHES BATCH_SIZE 100')).toBeGreaterThan(narrow + 0.1);
+  expect(recall('KNN 2 K 10 FILTER * POLICY ADHOC')).toBe(1);
+  expect(recall('RANGE 4 RADIUS 11 EPSILON 2')).toBeGreaterThan(recall('RANGE 2 RADIUS 11'));
+});
+
 test.each([
   ['VSIM @v $q SEARCH red', /not one of SEARCH/],
   ['SEARCH red LIMIT 0 1', /not one of VSIM/],
@@ -64,6 +103,7 @@ test.each([
   [`${BOTH} KNN 4 K 1 EPSILON 5`, /Unknown argument `EPSILON`/],
   [`${BOTH} RANGE 2 RADIUS -1`, /outside acceptable bounds/],
   [`${BOTH} YIELD_SCORE_AS n`, /already exists/],
+  [`${BOTH} YIELD_SCORE_AS __key`, /already exists/],
   [`${BOTH} COMBINE RRF 2 WINDOW 0`, /WINDOW/],
   [`${BOTH} COMBINE RRF 2 ALPHA 1`, /Unknown argument `ALPHA`/],
   [`${BOTH} COMBINE LINEAR 2 ALPHA 1`, /both ALPHA and BETA/],

@@ -130,6 +130,14 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
     expect(server.line('FT.SEARCH j fox HIGHLIGHT')).toMatch(/need RETURN/);
   });
 
+  test('fields with one path each keep their own type and stems, and so does that of SORTBY', () => {
+    const server = withTexts('t AS a TEXT SORTABLE t AS b TEXT NOSTEM t AS c TAG', { k: ['fox foxes'] });
+    const fields = (options: string): unknown =>
+      (server.line(`FT.SEARCH i fox HIGHLIGHT TAGS [ ] ${options}`) as unknown[])[2];
+    expect(fields('RETURN 3 a b c')).toEqual(['a', '[fox] [foxes]', 'b', '[fox] foxes', 'c', 'fox foxes']);
+    expect(fields('SORTBY a')).toEqual(['a', '[fox] [foxes]', 't', '[fox] [foxes]', 'u', 'p', 'g', 'fox']);
+  });
+
   test('long tags around many matches get an error', () => {
     const server = withTexts('t TEXT', { a: ['fox '.repeat(5000)] });
     const tag = 'x'.repeat(2 ** 20);

@@ -1,6 +1,8 @@
+import type { Peer } from '../../../../src/engine/api/session/session.ts';
 import { BatchUndo } from '../../../../src/engine/dispatch/atomic/batch-undo.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
-import type { Reply } from '../../../support/reply-reader.ts';
+import { Args } from '../../../../src/resp/args.ts';
+import { decodeReply, type Reply } from '../../../support/reply-reader.ts';
 import type { InProcessOptions } from '../../commands/in-process.ts';
 import { JsonServer, type Word } from '../json/json-server.ts';
 
@@ -23,6 +25,25 @@ export class SearchServer extends JsonServer {
   keys(query: string, ...options: Word[]): Reply {
     const reply = this.call('FT.SEARCH', 'i', query, 'NOCONTENT', 'LIMIT', 0, 100_000, ...options);
     return Array.isArray(reply) ? reply.slice(1) : reply;
+  }
+
+  /** Runs a line of another client, and calls `between` after each of its steps but the last. */
+  inSteps(line: string, between: (step: number) => void, session = this.connect()): Reply {
+    let reply: Reply | undefined;
+    const complete = (bytes: Buffer): void => {
+      reply = decodeReply(Buffer.from(bytes));
+    };
+    session.peer = { complete, outputCapacity: 2 ** 30 } as Partial<Peer> as Peer;
+    // Each reading of this clock ends a slice, so that a poll runs one step.
+    let ms = 0;
+    this.uptimeMs = () => ++ms;
+    const { dispatcher } = this.parts();
+    dispatcher.dispatch(session, Args.of(...line.split(' ')));
+    for (let step = 1; ; step++) {
+      dispatcher.poll();
+      if (reply !== undefined) return reply;
+      between(step);
+    }
   }
 
   /** Returns a function that takes back all changes from now on, as it happens to a script. */

@@ -1,5 +1,5 @@
 /** The FT.SUG commands. The scores and the payload are replies of RediSearch 1.2.2. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 import { SearchServer } from './search-server.ts';
@@ -80,6 +80,61 @@ test('a dictionary counts for maxmemory', () => {
   expect(server.line('MEMORY USAGE a')).toBeGreaterThan(100_000);
   server.line('CONFIG SET maxmemory 1');
   expect([server.line('FT.SUGADD a b 1'), server.line('FT.SUGDEL a 7')]).toEqual([expect.stringMatching(/^-OOM/), 1]);
+});
+
+describe('in a large dictionary', () => {
+  const server = new SearchServer({ journalled: false });
+  for (let i = 10_000; i < 40_000; i++) server.call('FT.SUGADD', 'filled', `a${i}`, i % 10_000 === 1 ? 2 : 1);
+  const BEST = 'FT.SUGGET a a MAX 4';
+  const withChanges = (lines: string, session = server.connect()): unknown => {
+    server.line('COPY filled a REPLACE');
+    let hasChanged = false;
+    const change = (step: number): void => {
+      hasChanged ||= step === 5;
+      if (step === 5) for (const line of lines.split(' ; ')) server.line(line);
+    };
+    const reply = server.inSteps(BEST, change, session);
+    return hasChanged ? reply : 'it has too few steps';
+  };
+
+  test.each([
+    ['PING', ['a10001', 'a20001', 'a30001', 'a10000']],
+    // The ranks of all that come later shift.
+    ['FT.SUGDEL a a10005 ; FT.SUGADD a a39999 9', ['a39999', 'a10001', 'a20001', 'a30001']],
+    ['FT.SUGADD a a10001 1.5', ['a20001', 'a30001', 'a10001', 'a10000']],
+    ['FT.SUGDEL a a10001', ['a20001', 'a30001', 'a10000', 'a10002']],
+    ['FT.SUGADD other a0 1 ; RENAME other a', ['a0']],
+    ['DEL a', []],
+    ['SET a 1', expect.objectContaining({ message: expect.stringMatching(/^WRONGTYPE/) })],
+  ])('%s runs between the steps of FT.SUGGET', (lines, reply) => expect(withChanges(lines)).toEqual(reply));
+
+  test('no suggestion is lost or repeated where a step ends', () => {
+    const all = Array.from({ length: 10_000 }, (_, i) => `a${20_000 + i}`);
+    const removeEarlier = (step: number): unknown => server.call('FT.SUGDEL', 'a', `a${10_000 + step}`);
+    server.line('COPY filled a REPLACE');
+    expect((server.inSteps('FT.SUGGET a a2 MAX 99999', removeEarlier) as string[]).sort()).toEqual(all);
+  });
+
+  test('a client that caches the reply gets that of one moment, and so does a script', () => {
+    const caching = server.connect();
+    server.runAs(caching, 'CLIENT', 'TRACKING', 'ON');
+    expect(withChanges('PING', caching)).toBe('it has too few steps');
+    expect(server.call('EVAL', "return redis.call('FT.SUGGET', KEYS[1], 'b3', 'FUZZY', 'MAX', 2)", 1, 'a')).toEqual([
+      ...['a30001', 'a30000'],
+    ]);
+  });
+
+  test('a reply has a limit', () => {
+    expect(server.line('FT.SUGGET filled a MAX 10001')).toBe('-ERR a reply can have at most 10000 suggestions');
+  });
+});
+
+test('FUZZY tries the letters of a large alphabet in steps', () => {
+  const server = new SearchServer({ journalled: false });
+  for (let i = 0; i < 3000; i++) server.call('FT.SUGADD', 'a', `${String.fromCodePoint(0x4e00 + i)}x${i}`, 1);
+  let steps = 0;
+  expect(server.inSteps('FT.SUGGET a yx2999 FUZZY', () => steps++)).toHaveLength(1);
+  expect(steps).toBeGreaterThan(20);
 });
 
 /** Returns the least number of edits that make `prefix` a beginning of `text`. */

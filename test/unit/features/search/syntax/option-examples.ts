@@ -4,6 +4,8 @@ import { runLines, type Section, SYNTAX, UNKNOWN, UNSUPPORTED } from './examples
 const BAD = /Bad arguments/;
 const GONE = /Cursor not found/;
 const VECTOR = 'DIM 2 DISTANCE_METRIC';
+const GRAPH = 'M 8 EF_CONSTRUCTION 50 EF_RUNTIME 20 EPSILON 0.1';
+const SIZES = 'INITIAL_CAP 9 BLOCK_SIZE 9';
 const NEAREST = 'FT.SEARCH j "*=>[KNN 1 @v $v AS d]" RETURN 1 d PARAMS 2 v <3,0>';
 const OPEN = 'FT.AGGREGATE i * SORTBY 1 @price WITHCURSOR';
 
@@ -46,6 +48,7 @@ export const SEARCH: Section = {
     ['red EXPANDER SBSTEM', UNSUPPORTED, ''],
     ['red PAYLOAD x', UNSUPPORTED, ''],
     ['red WITHPAYLOADS', UNSUPPORTED, ''],
+    ['red WITHSCORES EXPLAINSCORE', UNSUPPORTED, ''],
     ['red FORMAT EXPAND', UNKNOWN, ''],
   ],
 };
@@ -62,11 +65,18 @@ export const CREATE: Section = {
     ['SCHEMA name TEXT WEIGHT 9 note TEXT', 'FT.SEARCH j red NOCONTENT', '2 1 2', ''],
     ['SCHEMA city TAG SORTABLE UNF', 'FT.SEARCH j * NOCONTENT SORTBY city', '3 1 3 2', 'sorts with the case'],
     ['LANGUAGE german SCHEMA name TEXT', 'FT.SEARCH j apfels NOCONTENT', '1 3', 'see [the languages](#languages)'],
+    [
+      'LANGUAGE german SCHEMA name TEXT',
+      'FT.SEARCH j "apfels 20" WITHSCORES SCORER TFIDF RETURN 1 name HIGHLIGHT',
+      '1 3 4 (name "<b>Äpfel</b> <b>20</b>")',
+      'scores and highlighting use these stems',
+    ],
     ['STOPWORDS 1 red SCHEMA note TEXT', 'FT.SEARCH j "red the" NOCONTENT', '1 1', '`STOPWORDS 0` for none'],
     ['SCORE 0.5 SCHEMA name TEXT', 'FT.SEARCH j * NOCONTENT WITHSCORES LIMIT 0 1', '3 1 0.5', ''],
     ['SKIPINITIALSCAN SCHEMA name TEXT', 'HSET 4 name new ; FT.SEARCH j * NOCONTENT', '1 4', ''],
     ['TEMPORARY 60 SCHEMA name TEXT', '', 'OK', 'dropped after 60 seconds without a query; its keys stay'],
     ['MAXTEXTFIELDS SCHEMA name TEXT', '', 'OK', 'every index can have 1,024 TEXT fields'],
+    ['NOHL SCHEMA name TEXT', 'FT.SEARCH j red HIGHLIGHT', /NOHL/, 'and so does `SUMMARIZE`'],
     ['INDEXALL ENABLE SCHEMA name TEXT', '', 'OK', 'every index has a list of its documents'],
     ['FILTER @price>1 SCHEMA name TEXT', '', UNSUPPORTED, ''],
     ['LANGUAGE_FIELD l SCHEMA name TEXT', '', UNSUPPORTED, ''],
@@ -79,6 +89,13 @@ export const CREATE: Section = {
     ['SCHEMA area GEOSHAPE', '', UNSUPPORTED, ''],
     [`SCHEMA v VECTOR HNSW 6 TYPE FLOAT32 ${VECTOR} IP`, NEAREST, '1 3 (d -5)', '1 minus the product'],
     [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 ${VECTOR} COSINE`, NEAREST, '1 1 (d 0)', ''],
+    [
+      `SCHEMA v VECTOR HNSW 14 TYPE FLOAT32 ${VECTOR} L2 ${GRAPH}`,
+      NEAREST,
+      '1 1 (d 4)',
+      'see [graphs](search.md#graphs)',
+    ],
+    [`SCHEMA v VECTOR FLAT 10 TYPE FLOAT32 ${VECTOR} L2 ${SIZES}`, NEAREST, '1 1 (d 4)', 'memory grows without them'],
     [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT64 ${VECTOR} L2`, NEAREST, /expected size \(16\)/, 'it takes 8 bytes a number'],
     [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT16 ${VECTOR} L2`, '', BAD, 'also `BFLOAT16`, `INT8` and `UINT8`'],
     [`SCHEMA v VECTOR SVS-VAMANA 6 TYPE FLOAT32 ${VECTOR} L2`, '', BAD, ''],

@@ -5,22 +5,24 @@
 import { describe, expect, test } from 'vitest';
 import { FUNCTIONS } from '../../../../../src/features/search/aggregate/functions.ts';
 import { STEMMER_MODULES } from '../../../../../src/features/search/languages/languages.ts';
+import { SCORERS } from '../../../../../src/features/search/search-settings.ts';
 import { SearchServer } from '../search-server.ts';
 import { EXPRESSIONS, REDUCERS, STEPS } from './aggregate-examples.ts';
 import { DATA, type Example, runLines, type Section } from './examples.ts';
 import { LANGUAGES } from './language-examples.ts';
 import { CREATE, CURSORS, DOCUMENTS, SEARCH } from './option-examples.ts';
 import { NUMBERS, TAGS, TOKENS, WORDS } from './query-examples.ts';
+import { HYBRID, MARKS, SCORES, SETTINGS, SUGGESTIONS } from './relevance-examples.ts';
 
 const SECTIONS = [
-  ...[WORDS, TAGS, NUMBERS, TOKENS, LANGUAGES, SEARCH, CREATE, DOCUMENTS],
-  ...[STEPS, REDUCERS, EXPRESSIONS, CURSORS],
+  ...[WORDS, TAGS, NUMBERS, TOKENS, LANGUAGES, SEARCH, SCORES, MARKS, CREATE, DOCUMENTS],
+  ...[STEPS, REDUCERS, EXPRESSIONS, CURSORS, HYBRID, SUGGESTIONS, SETTINGS],
 ];
 
 const INTRODUCTION = `# The syntax of search
 
 What Redis documents for queries, indexes and aggregations, with the answers of Skein. Each part either works or gets an error.
-[Search](search.md) and [Aggregation](aggregation.md) explain the commands. This page is generated from a test that runs all its examples, in \`test/unit/features/search/syntax\`.
+[Search](search.md), [Aggregation](aggregation.md), [Relevance](relevance.md) and [Suggestions](suggestions.md) explain the commands. This page is generated from a test that runs all its examples, in \`test/unit/features/search/syntax\`.
 
 Each example begins with this data. \`<1,0>\` stands for the bytes of a vector, and a reply has parentheses around its inner arrays.`;
 
@@ -46,11 +48,12 @@ test.each(['FLUSHALL', 'FT.DROPINDEX i'])('a cursor does not come back with the 
   expect(runLines(server, lines.join(' ; '))).toEqual(['ERROR Cursor not found']);
 });
 
-test('each function and each language has an example', () => {
+test('each function, language and scorer has an example', () => {
   const lacks = ({ examples }: Section, start: string): boolean =>
     !examples.some(([input]) => RegExp(`\\b${start}`).test(input as string));
   expect([...FUNCTIONS.keys()].filter((name) => lacks(EXPRESSIONS, `${name}\\(`))).toEqual([]);
   expect([...STEMMER_MODULES.keys()].filter((name) => lacks(LANGUAGES, name))).toEqual([]);
+  expect(SCORERS.filter((name) => lacks(SCORES, `${name}( |$)`))).toEqual([]);
 });
 
 function tableOf({ inputs, answers, examples }: Section): string {

@@ -162,6 +162,24 @@ const vectorSet: ValueKind = {
   remove: (key, { cells }) => ['VREM', key, cells[0]],
 };
 
+/** No command lists a dictionary, so a page is the end of the best completions of nothing. */
+const suggestions: ValueKind = {
+  columns: ['Suggestion', 'Payload'],
+  element: 'suggestion',
+  count: (key) => ['FT.SUGLEN', key],
+  first: '0',
+  read: (key, from, max) => ['FT.SUGGET', key, '', 'WITHPAYLOADS', 'MAX', Number(from) + max],
+  parse: (reply, from, max) =>
+    ranked(
+      pairsOf(reply)
+        .slice(Number(from))
+        .map(([text, payload]) => [text, String(payload ?? '')]),
+      from,
+      max,
+    ),
+  remove: (key, { cells }) => ['FT.SUGDEL', key, cells[0]],
+};
+
 /** The kinds of values, by the names that TYPE replies. */
 export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = {
   list,
@@ -170,4 +188,5 @@ export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = {
   zset: sortedSet,
   stream,
   vectorset: vectorSet,
+  trietype0: suggestions,
 };
