@@ -78,6 +78,7 @@ const ORDINARY: readonly (readonly [RegExp, Value])[] = [
   [/^ft\.\S+ function$/, () => 'TOLIST'],
   [/^ft\.\S+ name$/, (n) => `x${n}`],
   [/^ft\.search numeric-field$/, () => 'n'],
+  [/^ft\.search geo-field$/, () => 'g'],
   [/^ft\.search min$/, () => '19999'],
   [/^ft\.search max$/, () => '+inf'],
   [/^ft\.\S+ dialect$/, () => '2'],

@@ -12,6 +12,7 @@ const words = (count: number): string =>
 export const nestedArrays = (depth: number): string => `${'['.repeat(depth)}1${']'.repeat(depth)}`;
 const DOCUMENT = `{"a":[${numbers(ELEMENTS / 3)}],"b":"${'x'.repeat(2 ** 17)}","c":true,"n":1,"d":${nestedArrays(60)}}`;
 const VECTOR = 'VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2';
+const JSON_FIELDS = `$.a AS a TEXT $.n AS n NUMERIC $.g AS g GEO $.v AS v ${VECTOR}`;
 
 /** The commands that make each key, by its name, which is also the group of its commands. */
 const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
@@ -50,7 +51,7 @@ export function restoring(types: readonly string[]): Command[] {
 /** Returns the commands that make all keys, and the indexes `hashes` and `documents`, whose keys begin with `doc:`. */
 export function filling(): Command[] {
   const shortKeys = numbers(200).flatMap((i) => [
-    ['HSET', `doc:hash:${i}`, 'a', words(20), 'n', i, 'v', 'abcd'],
+    ['HSET', `doc:hash:${i}`, 'a', words(20), 'n', i, 'g', '0,0', 'v', 'abcd'],
     [
       'JSON.SET',
       `doc:json:${i}`,
@@ -64,9 +65,9 @@ export function filling(): Command[] {
     ...restoring(TYPES),
     ...shortKeys,
     ['HSET', 'doc:hash', 'a', `${words(ELEMENTS)} `.repeat(2), 'n', 1],
-    ['JSON.SET', 'doc:json', '$', `{"a":"${`${words(ELEMENTS)} `.repeat(2)}","n":[${numbers(ELEMENTS)}]}`],
-    `FT.CREATE hashes PREFIX 1 doc: SCHEMA a TEXT n NUMERIC v ${VECTOR}`.split(' '),
-    `FT.CREATE documents ON JSON PREFIX 1 doc: SCHEMA $.a AS a TEXT $.n AS n NUMERIC $.v AS v ${VECTOR}`.split(' '),
+    ['JSON.SET', 'doc:json', '$', `{"a":"${`${words(ELEMENTS)} `.repeat(2)}","n":[${numbers(ELEMENTS)}],"g":"0,0"}`],
+    `FT.CREATE hashes PREFIX 1 doc: SCHEMA a TEXT n NUMERIC g GEO v ${VECTOR}`.split(' '),
+    `FT.CREATE documents ON JSON PREFIX 1 doc: SCHEMA ${JSON_FIELDS}`.split(' '),
     ['FT.INFO', 'hashes'],
     ['FT.INFO', 'documents'],
   ];

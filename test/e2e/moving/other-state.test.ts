@@ -62,6 +62,17 @@ test('a Raft group gets indexes, aliases and functions, also those that change d
   expect(await must(target, 'FCALL f 0')).toBe(7);
 });
 
+test('suggestions move, and a setting that changes the answers of search is named', async () => {
+  const [source, target] = await Promise.all([startSkein(), startSkein()]);
+  await must(source, 'FT.SUGADD cities Oslo 1 PAYLOAD north');
+  await must(source, 'FT.CONFIG SET DEFAULT_DIALECT 2');
+  expect(await handOver(source, target)).toEqual({
+    code: 0,
+    text: expect.stringContaining('search-default-dialect is "2" at the source, and "1" at the target'),
+  });
+  expect(await must(target, 'FT.SUGGET cities o WITHPAYLOADS')).toEqual(['Oslo', 'north']);
+});
+
 test('an index of the target needs --replace, and a replica with other aliases is not handed over', async () => {
   const [source, target] = await Promise.all([startSkein(), startSkein()]);
   await fill(source);

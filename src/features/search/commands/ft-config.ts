@@ -26,6 +26,7 @@ function shownValue(settings: SettingsStore, setting: SettingName | null): strin
   return setting === null ? 'fail' : configGet(settings, [setting], globMatch)[0][1];
 }
 
+/** Replies with the options whose names fit a pattern: as pairs in RESP2, and as a map in RESP3. */
 export function ftConfigGet({ server }: Session, args: Args, reply: ReplyWriter): void {
   const found = [...OPTIONS].filter(([name]) =>
     globMatch(args.buf, args.starts[2], args.ends[2], Buffer.from(name), 0, name.length, true),

@@ -76,7 +76,7 @@ export const CREATE: Section = {
     ['SKIPINITIALSCAN SCHEMA name TEXT', 'HSET 4 name new ; FT.SEARCH j * NOCONTENT', '1 4', ''],
     ['TEMPORARY 60 SCHEMA name TEXT', '', 'OK', 'dropped after 60 seconds without a query; its keys stay'],
     ['MAXTEXTFIELDS SCHEMA name TEXT', '', 'OK', 'every index can have 1,024 TEXT fields'],
-    ['NOHL SCHEMA name TEXT', 'FT.SEARCH j red HIGHLIGHT', /NOHL/, 'and so does `SUMMARIZE`'],
+    ['NOHL SCHEMA name TEXT', 'FT.SEARCH j red HIGHLIGHT', /NOHL/, 'also with `SUMMARIZE`'],
     ['INDEXALL ENABLE SCHEMA name TEXT', '', 'OK', 'every index has a list of its documents'],
     ['FILTER @price>1 SCHEMA name TEXT', '', UNSUPPORTED, ''],
     ['LANGUAGE_FIELD l SCHEMA name TEXT', '', UNSUPPORTED, ''],
