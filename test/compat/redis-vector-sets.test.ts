@@ -13,6 +13,8 @@ import { waitUntil } from '../support/wait-until.ts';
 const REDIS = referenceServer('redis-8.8');
 const ELEMENTS = 60;
 const DIMENSIONS = 70;
+/** These fields of VINFO describe the graph, which each server builds in its own way. */
+const GRAPH_FACTS = /^(max-level|vset-uid|hnsw-(max-node-uid|linked|backlog))$/;
 
 const SETS = ['NOQUANT', 'Q8', 'BIN'].flatMap((quantization) => [
   { key: quantization, before: [], after: [quantization], hasAttributes: false },
@@ -28,7 +30,7 @@ const vectorOf = (n: number): Argument[] => [
 async function contentsOf(client: RespClient, key: string): Promise<Reply[]> {
   const names = (await client.must('VRANGE', key, '-', '+')) as string[];
   const info = (await client.must('VINFO', key)) as Reply[];
-  const facts = info.filter((_, i) => !/level|uid/.test(String(info[i - 1])));
+  const facts = info.filter((_, i) => !GRAPH_FACTS.test(String(info[i - (i % 2)])));
   const hits = (await client.must('VSIM', key, 'ELE', 'e1', 'WITHSCORES', 'TRUTH', 'COUNT', 999)) as Reply[];
   const reads = names.flatMap((name) => ['VEMB', 'VGETATTR'].map((command) => [command, key, name]));
   const scores = names.map((name) => hits[hits.indexOf(name) + 1]);

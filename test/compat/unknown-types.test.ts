@@ -65,7 +65,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     await client.pipeline([['MULTI'], ['ARSET', 'more', 0, 'e'], ['SET', 'last', 1], ['EXEC']]);
     await waitUntil(
       'the stream',
-      async () => (await reader.call('GET', 'last')) === '1' && leftOut(replica).length > 2,
+      async () => (await reader.call('GET', 'last')) === '1' && leftOut(replica).length > 1,
     );
     expect(leftOut(replica)).toEqual(
       [...inSnapshot, '"more" in database 0, of an unknown type that ARSET writes'].sort(),

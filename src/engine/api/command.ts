@@ -160,10 +160,14 @@ export class CommandTable implements CommandDirectory {
     return this.ownNames.find(args.buf, args.starts[0], args.ends[0])?.withSubcommand(args) ?? null;
   }
 
-  /** Works like `lookupOwn` for the records of another server, which has further names (CommandSpec.recordedAs). */
+  /**
+   * Works like `lookupOwn` for the records of another server, which has further names (CommandSpec.recordedAs). With
+   * such a name it clears the frame, as `lookup` does for a renamed command.
+   */
   lookupForeign(args: Args): Command | null {
     const command = this.lookupOwn(args);
     if (command !== null) return command;
+    args.frameStart = args.frameEnd = -1;
     const name = args.textPrefix(0, MAX_RECORDED_NAME_BYTES).toLowerCase();
     return this.byId.find(({ spec }) => spec.recordedAs?.includes(name)) ?? null;
   }

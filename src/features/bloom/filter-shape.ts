@@ -8,6 +8,8 @@
 
 /** The bits of all layers of a filter take at most this many bytes, so the index of a bit is below 2^32. */
 export const MAX_FILTER_BYTES = 2 ** 29;
+/** The items are counted in 32 bits. Only layers of Redis can bring a filter of that size near this limit. */
+const MAX_ITEMS = 2 ** 32 - 1;
 /** A look-up visits every layer, so this bounds its time. */
 export const MAX_LAYERS = 256;
 export const MAX_EXPANSION = 32_768;
@@ -72,7 +74,7 @@ export function extentFor(shape: Shape, items: number): Extent {
   const maxLayers = shape.expansion === 0 ? 1 : MAX_LAYERS;
   for (let next = shape.capacity; layers < maxLayers && (layers === 0 || capacity < items); next *= shape.expansion) {
     const more = layerBytes(next, shape.hashes + layers - firstOwn);
-    if (bytes + more > MAX_FILTER_BYTES) break;
+    if (bytes + more > MAX_FILTER_BYTES || capacity + next > MAX_ITEMS) break;
     layers++;
     capacity += next;
     bytes += more;

@@ -42,7 +42,7 @@ export function areWithinLimits(layers: readonly RedisLayer[]): boolean {
 /** Yields after each page. Throws ForeignValueError for a filter with other options, or beyond Skein's limits. */
 export function* readRedisFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const [items, count, options, growth] = Array.from({ length: 4 }, () => readNumberPart(from));
-  const refuse = (what: string): never => refuseModuleValue(from, REDIS_FILTER_ID, `a Bloom filter ${what}`);
+  const refuse = (what: string): never => refuseModuleValue(REDIS_FILTER_ID, `a Bloom filter ${what}`);
   if (options !== USUAL_OPTIONS && options !== USUAL_OPTIONS + NONSCALING) refuse(`has the unknown options ${options}`);
   check(count > 0, 'no layer');
   const redisLayers: RedisLayer[] = [];

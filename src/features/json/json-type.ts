@@ -86,7 +86,7 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
     checkDocumentBytes(text.end - text.start);
     text = yield* checkTextInSteps(text, sink.ks.hasher);
   } catch (error) {
-    if (error instanceof UnknownTagError) refuseModuleValue(from, CBOR_MODULE_ID, error.message);
+    if (error instanceof UnknownTagError) refuseModuleValue(CBOR_MODULE_ID, error.message);
     throw error instanceof JsonError ? new DamagedRdbError(`a JSON document is not valid: ${error.message}`) : error;
   }
   yield* buildDocument(text, sink);

@@ -29,6 +29,7 @@ export function searchPart(worker: WorkerThread): WorkerPart {
     tasks: [
       { name: 'index changed keys, and free dropped indexes', everyMs: CHECK_MS, run: () => upkeep.run() },
       { name: 'drop temporary indexes that are not used', everyMs: 1000, run: () => upkeep.dropUnused() },
+      { name: 'log the indexes that cannot be used', everyMs: 1000, run: () => upkeep.reportUnusable() },
       { name: 'free cursors that have ended', everyMs: 500, run: () => sweepCursors(worker) },
       ...graphs.tasks!,
     ],
@@ -46,6 +47,8 @@ class Upkeep {
   private readonly worker: WorkerThread;
   private isScheduled = false;
   private nextReportMs = 0;
+  /** The indexes that cannot be used, as far as the log has named them. */
+  private unusable: ReadonlySet<string> = new Set();
   /** The shard with which the next slice begins. */
   private first = 0;
   /**
@@ -128,6 +131,16 @@ class Upkeep {
     this.warn(
       `The index ${JSON.stringify(shown(name))} is incomplete, because there is not enough memory for it. Its queries fail until there is more, or it is dropped.`,
     );
+  }
+
+  reportUnusable(): void {
+    const { control, scripting, start } = this.worker;
+    if (start.worker !== 0) return;
+    const { errors } = catalogOf(scripting.store);
+    for (const [name, error] of errors)
+      if (!this.unusable.has(name))
+        control.logAt('warning', `The index ${JSON.stringify(shown(name))} cannot be used: ${JSON.stringify(error)}`);
+    this.unusable = new Set(errors.keys());
   }
 
   /** Logs at most one warning in REPORT_MS. */

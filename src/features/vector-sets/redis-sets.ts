@@ -47,14 +47,14 @@ export function* readRedisSet(from: RdbReader, sink: ValueSink): Generator<void,
   const [dimensions, count, options, flags] = Array.from({ length: 4 }, () => readNumberPart(from));
   const [quantization, links] = [QUANTIZATIONS[options % 256], Math.floor(options / 256)];
   if (quantization === undefined || flags > FLAG.projection + FLAG.attributes)
-    refuseModuleValue(from, REDIS_SET_ID, 'a vector set has options that Redis 8.8 does not have');
+    refuseModuleValue(REDIS_SET_ID, 'a vector set has options that Redis 8.8 does not have');
   const hasProjection = (flags & FLAG.projection) !== 0;
   const widest = hasProjection ? readNumberPart(from) : dimensions;
   check(dimensions > 0 && dimensions <= widest && widest <= MAX_DIMENSIONS, 'invalid dimensions');
   check(links >= LINKS.min && links <= LINKS.max, 'invalid options');
   const shape = { dimensions, inputDimensions: hasProjection ? widest : 0, quantization, links };
   if (hasProjection && !(yield* readsUsualMatrix(from, shape)))
-    refuseModuleValue(from, REDIS_SET_ID, 'a vector set has another matrix for REDUCE than Redis 8.8 makes');
+    refuseModuleValue(REDIS_SET_ID, 'a vector set has another matrix for REDUCE than Redis 8.8 makes');
   const sets = vectorSetsOf(sink.ks);
   sink.reserve(sets.growthBytes(0, shape, 0));
   const root = sets.create(shape);

@@ -34,6 +34,11 @@ export function isFollowing({ facts }: Peer, { host, port }: { host: string; por
   );
 }
 
+/** Returns true for a server other than Skein that has search indexes. */
+export async function hasForeignIndexes(peer: Peer): Promise<boolean> {
+  return !peer.isSkein && Number((await peer.tryAsk('FT._LIST'))?.items.length) > 0;
+}
+
 /** Returns the plan, or why there is none. */
 export async function planReplica(source: Peer, target: Peer, options: MigrateOptions): Promise<ReplicaPlan | string> {
   if (source.isRaft || target.isRaft) return 'this program does not replicate from or to a Raft group';
@@ -48,6 +53,9 @@ export async function planReplica(source: Peer, target: Peer, options: MigrateOp
   const dialect = source.isSkein && !target.isSkein ? await source.setting('repl-dialect') : null;
   if (![null, 'auto', target.dialect.name].includes(dialect))
     return `the source has repl-dialect ${dialect}, and the target needs ${target.dialect.name}`;
+  // This program writes them into the target, and a replica passes on only what its master sends.
+  if (Number(target.facts.get('connected_slaves')) > 0 && (await hasForeignIndexes(source)))
+    return 'the replicas of the target would not get the indexes';
   const address = await sourceAddress(source, target, options);
   const resumes = isFollowing(target, address);
   const targetSettings = await settingsOfTarget(source, target, options, resumes);

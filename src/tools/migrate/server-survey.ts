@@ -10,6 +10,7 @@ import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';
 import { examples, keyName } from './omissions.ts';
 import type { Peer } from './peer.ts';
+import { hasForeignIndexes } from './replica-plan.ts';
 import { heldState } from './state-transfer.ts';
 import { callsByCommand, seemsHandedOver } from './write-pause.ts';
 
@@ -154,7 +155,7 @@ async function typesLackingAt(target: Peer): Promise<Set<string>> {
 /** Returns sentences about what does not move with the data. `skewMs` is the difference between the clocks. */
 export async function notesForOperator(source: Peer, target: Peer, skewMs: number): Promise<string[]> {
   const notes = [...(await moduleNotes(source, target)), ...(await settingNotes(source, target))];
-  if (!source.isSkein && Number((await source.tryAsk('FT._LIST'))?.items.length) > 0)
+  if (await hasForeignIndexes(source))
     notes.push(
       'The source does not show the options TEMPORARY and PHONETIC of its indexes, and may not show EF_RUNTIME and EPSILON. Indexes move without them.',
     );

@@ -7,6 +7,8 @@ import { decodeReply, replyEnd } from '../../support/reply-reader.ts';
 import { frame, type RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { infoBecomes } from '../replication/scripted-master.ts';
 import { REDIS_8, relayTo, skein, urlOf } from './moved-data.ts';
 
 const words = (line: string): string[] => line.split(' ');
@@ -84,7 +86,7 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
 
   beforeAll(async () => {
     redis = await servers.start({ command: REDIS_8.command, options: { 'repl-diskless-sync-delay': 0 } });
-    own = await servers.start({ command: SKEIN, options: { workers: 1 } });
+    own = await servers.start({ command: SKEIN, options: { workers: 1, 'repl-diskless-sync-delay': 0 } });
     [atRedis, atOwn] = [await redis.connect(), await own.connect()];
   });
   beforeEach(async () => {
@@ -101,6 +103,19 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
     expect(await atOwn.must('FT._LIST', 'WITHCODE')).toEqual([[words(SHOES_CODE), words('FT.ALIASADD boots shoes')]]);
     expect(await atOwn.must('FT.SEARCH', 'boots', '@title:red @tags:{A}', 'NOCONTENT')).toEqual([1, 'shoe:1']);
     expect(await atOwn.must('CONFIG', 'GET', 'replica-read-only')).toEqual(['replica-read-only', 'yes']);
+  });
+
+  test('the replicas of the target get the indexes', async () => {
+    const replica = await servers.start({
+      command: SKEIN,
+      options: { workers: 1, replicaof: ['127.0.0.1', own.port] },
+    });
+    onTestFinished(() => replica.kill());
+    const atReplica = await replica.connect();
+    await infoBecomes(atReplica, 'master_link_status', 'up');
+    const { code, text } = await handOver(await withIndexes(redis, { shoes: SHOES }), '--aliases', '');
+    expect([code, text]).toEqual([0, expect.stringContaining('scan, because the replicas of the target')]);
+    await waitUntil('the index', async () => String(await atReplica.must('FT._LIST')) === 'shoes');
   });
 
   test('an index that Skein cannot create, and aliases that nobody has named, are obstacles', async () => {

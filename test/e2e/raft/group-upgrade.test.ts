@@ -98,6 +98,10 @@ test('with a member of version 3 only what came later must wait', async () => {
   expect(await ask(second, 'RESTORE', 'copy', 0, MODULE_PAYLOAD)).toEqual(errorLike(/^ERR DUMP payload/));
   expect(await ask(second, 'RESTORE', 'copy', 0, payloadOf(moduleId('trietype0', 1)))).toEqual(notYet);
   expect(await ask(second, 'FT.SUGADD', 'words', 'a', 1)).toEqual(notYet);
+  const create = (line: string) => ask(second, 'FT.CREATE', 'index', ...line.split(' '));
+  for (const option of ['LANGUAGE german', 'INDEXALL ENABLE'])
+    expect(await create(`${option} SCHEMA t TEXT`)).toEqual(notYet);
+  expect(await create('LANGUAGE english SCHEMA language TAG')).toBe('OK');
   await first.kill();
   await group.restart(first, PRESENT);
   await group.until('version 4', async () => (await raftInfo(second))['raft_group_version'] === '4');

@@ -6,6 +6,7 @@ import { RdbOutput } from '../../../src/storage/files/rdb/rdb-output.ts';
 import { joined } from '../../support/module-payloads.ts';
 import { frame, type RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { infoBecomes, infoField } from './scripted-master.ts';
 import { ScriptedReplicas } from './scripted-replicas.ts';
 
@@ -60,7 +61,7 @@ test.each([
     ...['FT._CREATEIFNX hats SCHEMA t TEXT', 'FT.ALIASUPDATE passed hats', 'FT.ALIASUPDATE passed shoes'],
     ...['FT._DROPINDEXIFX hats', 'FT._CREATEIFNX hats SCHEMA t TEXT', 'FT._DROPIFX hats KEEPDOCS'],
     ...['FT._ALTERIFNX none SCHEMA ADD t TEXT', 'FT._ALIASADDIFNX a none', 'FT.ALIASUPDATE a none'],
-    'FT._DROPINDEXIFX none DD',
+    ...['FT._DROPINDEXIFX none DD', 'FT._ALIASADDIFNX left shoes', 'FT.ALIASUPDATE left none'],
   );
   await link.apply(
     ['HSET', 'shoe:1', 't', 'red', 'size', 9],
@@ -77,6 +78,57 @@ test.each([
   expect(await client.must('FT._LIST', 'WITHCODE')).toEqual(expected);
   expect(await client.must('FT.SEARCH', 'boots', 'red @size:[9 9]', 'NOCONTENT')).toEqual([1, 'shoe:1']);
   expect(String(await client.callRaw([`${prefix}FT._DROPINDEXIFX`, 'shoes']))).toMatch(/unknown command.*each other/);
+});
+
+test('an index with an option that Skein lacks is kept, and its queries say why they fail', async () => {
+  replicas.master.version = '8.8.0';
+  const { replica, link, client } = await replicas.start({ appendonly: 'yes' });
+  await link.apply(
+    ...commandsOf('_FT._CREATEIFNX areas SCHEMA a GEOSHAPE', '_FT._ALTERIFNX areas SCHEMA ADD t TEXT'),
+    ...commandsOf('_FT._ALIASADDIFNX lands areas', '_FT._ALIASADDIFNX gone areas', '_FT._ALIASDELIFX gone'),
+    ...commandsOf('_FT._CREATEIFNX names SCHEMA t TEXT', '_FT._ALIASADDIFNX people names'),
+    ...commandsOf('MULTI', '_FT._ALTERIFNX people SCHEMA ADD u TEXT PHONETIC dm:en', 'SET last 1', 'EXEC'),
+    ...commandsOf('_FT._CREATEIFNX old LANGUAGE chinese SCHEMA t TEXT', '_FT._DROPINDEXIFX old'),
+  );
+  await waitUntil('the warning', () => /The index "areas" cannot be used: .*GEOSHAPE/.test(replica.log()));
+  for (const reload of ['LOADAOF', 'RELOAD']) {
+    await client.must('DEBUG', reload);
+    expect(await client.must('FT._LIST', 'WITHCODE')).toEqual([
+      commandsOf('FT.CREATE areas SCHEMA a GEOSHAPE t TEXT', 'FT.ALIASADD lands areas'),
+      commandsOf('FT.CREATE names SCHEMA t TEXT u TEXT PHONETIC dm:en', 'FT.ALIASADD people names'),
+    ]);
+    await expect(client.must('FT.SEARCH', 'people', '*')).rejects.toThrow(/cannot use the definition.*PHONETIC/);
+  }
+  await client.must('REPLICAOF', 'NO', 'ONE');
+  expect(await client.pipeline(commandsOf('GET last', 'FT.DROPINDEX lands', 'FT._LIST'))).toEqual([
+    '1',
+    'OK',
+    ['names'],
+  ]);
+});
+
+test('suggestions arrive under both names and outlast a restart, but synonyms stop the replica', async () => {
+  replicas.master.version = '8.0.0';
+  const { link, client } = await replicas.start({ appendonly: 'yes' });
+  await link.apply(
+    ...commandsOf('FT.SUGADD s ant 1', '_FT.SUGADD s ape 2', 'MULTI', '_FT.SUGADD s asp 3', '_FT.SUGDEL s ant', 'EXEC'),
+  );
+  await client.must('DEBUG', 'LOADAOF');
+  expect(await client.must('FT.SUGGET', 's', 'a')).toEqual(['asp', 'ape']);
+  link.send(commandsOf('_FT.SYNUPDATE shoes group boot shoe'));
+  await waitUntil('the error', async () => /SYNUPDATE/.test((await infoField(client, 'master_apply_error')) ?? ''));
+});
+
+test('a promoted replica passes on the last records of Redis with their meaning', async () => {
+  replicas.master.version = '8.8.0';
+  const [ahead, behind] = [await replicas.start(), await replicas.start()];
+  await ahead.link.apply(...JSON_RECORDS);
+  await ahead.client.must('REPLICAOF', 'NO', 'ONE');
+  await ahead.client.must('SET', 'last', 1);
+  await behind.client.must('REPLICAOF', '127.0.0.1', ahead.replica.port);
+  await waitUntil('the last write', async () => (await behind.client.call('GET', 'last')) === '1');
+  expect(await infoField(ahead.client, 'sync_full')).toBe('0');
+  expect(await documents(behind.client)).toEqual(documentsWith(null));
 });
 
 /** Returns an RDB file of Redis 8.8 whose key `saved` has the document {"v":[0.1]}, in CBOR with a typed array. */

@@ -14,7 +14,7 @@ import type { RaftWords } from '../raft-memory.ts';
 /** What each version adds. The commands or values of a further type need a further version. */
 const ADDED = {
   3: 'JSON, Bloom filters, vector sets and search indexes',
-  4: 'Suggestions and further values of modules',
+  4: 'Suggestions, further options of indexes and further values of modules',
 };
 type Version = keyof typeof ADDED;
 const NEWEST: Version = 4;
@@ -22,6 +22,10 @@ const NEWEST: Version = 4;
 const FORMS_OF_VERSION_3 = [moduleId('ReJSON-RL', 3), moduleId('SkeinBlom', 1), moduleId('SkeinVect', 1)];
 /** A payload with the value of a module has its type and the mark of a long number before the id. */
 const MODULE_ID_AT = 2;
+
+/** These are two neighbouring words of FT.CREATE. The exceptions are English, and a field that is named `language`. */
+const OPTIONS_OF_VERSION_4 = /^(indexall (en|dis)able|language (?!(english|as|text|tag|numeric|geo|vector)$).*)$/i;
+const MAX_OPTION_BYTES = 16;
 
 const queued = new Args();
 
@@ -54,9 +58,18 @@ export function refuseNewerTransaction(raft: RaftWords, multi: Transaction): str
 }
 
 /** RESTORE is newer only with the value of a module. */
-function versionFor({ parent, spec, payloadArg }: CommandInfo, { buf, starts, ends }: Args): Version | null {
+function versionFor({ parent, spec, payloadArg }: CommandInfo, args: Args): Version | null {
+  const { buf, starts, ends } = args;
+  if (spec.name === 'ft.create' && hasNewerOption(args)) return 4;
   if ((parent?.spec ?? spec).module !== undefined) return (spec.group as string) === 'suggestion' ? 4 : 3;
   const [start, end] = [starts[payloadArg], ends[payloadArg]];
   if (!hasPayloadForm(buf, start, end) || payloadType(buf, start, end) !== RDB_TYPE.moduleValue) return null;
   return FORMS_OF_VERSION_3.includes(buf.readBigUInt64BE(start + MODULE_ID_AT)) ? 3 : 4;
+}
+
+function hasNewerOption(args: Args): boolean {
+  const word = (arg: number): string => args.textPrefix(arg, MAX_OPTION_BYTES);
+  for (let arg = 3; arg < args.count; arg++)
+    if (OPTIONS_OF_VERSION_4.test(`${word(arg - 1)} ${word(arg)}`)) return true;
+  return false;
 }

@@ -93,7 +93,9 @@ export class ReplicaFeed implements ReplicaFeedLink {
     const head = log.position();
     if (head === null || !log.resume(index, request.id, request.position)) return false;
     this.historyName = historyName;
-    this.lines = options.takesNewId ? `+CONTINUE ${head.id}${this.dialectWord(head.dialect)}\r\n` : '+CONTINUE\r\n';
+    this.lines = options.takesNewId
+      ? `+CONTINUE ${head.id}${this.writerWords(head.dialect, true)}\r\n`
+      : '+CONTINUE\r\n';
     this.phase = 'stream';
     control.log(`Partial resynchronization request from ${name} accepted, from offset ${request.position + 1}`);
     control.send({ kind: 'replicas-changed' });
@@ -105,18 +107,20 @@ export class ReplicaFeed implements ReplicaFeedLink {
   announceSnapshot({ id, offset, historyName, dialect }: Extract<SyncStep, { kind: 'cut' }>): void {
     this.hasCut = true;
     if (!this.replica.options.isRdbOnly) this.historyName = historyName;
-    if (this.replica.usesPsync) this.lines += `+FULLRESYNC ${id} ${offset}${this.dialectWord(dialect)}\r\n`;
+    if (this.replica.usesPsync)
+      this.lines += `+FULLRESYNC ${id} ${offset}${this.writerWords(dialect, this.deps.log.follows)}\r\n`;
     this.continue();
   }
 
   /**
-   * Returns the end of the answer to PSYNC. A Skein replica keeps the dialect when it is promoted. If this server
-   * passes on the stream of a Redis, its replica must know that version, too.
+   * Returns the end of the answer to PSYNC. A Skein replica keeps the dialect when it is promoted. If it may get
+   * records that a Redis wrote, it must know that version, too. The backlog has them also after a promotion, and
+   * Skein's own records do the same under every version.
    */
-  private dialectWord(dialect: PeerDialectName): string {
+  private writerWords(dialect: PeerDialectName, mayPassOn: boolean): string {
     const { takesDialect, takesOrigin } = this.replica.options;
-    const { follows, link } = this.deps.log;
-    const origin = takesOrigin && follows && link.redisVersion > 0 ? ` origin=${link.redisVersion}` : '';
+    const { redisVersion } = this.deps.log.link;
+    const origin = takesOrigin && mayPassOn && redisVersion > 0 ? ` origin=${redisVersion}` : '';
     return takesDialect ? ` ${dialect}${origin}` : '';
   }
 

@@ -18,6 +18,12 @@ export interface CatalogEntry {
   readonly aliases: readonly string[];
 }
 
+/** What the store has of an index, whether it can be used or not. */
+export interface StoredIndex {
+  readonly words: readonly string[];
+  readonly aliases: readonly string[];
+}
+
 const catalogs = new WeakMap<ScriptStore, Catalog>();
 
 /** Returns the present catalog. Only under a latch does it stay that of the server. */
@@ -28,6 +34,10 @@ export function catalogOf(store: ScriptStore): Catalog {
   return catalog;
 }
 
+function storedIndex({ records: [words, ...aliasRecords] }: Definition): StoredIndex {
+  return { words, aliases: aliasRecords.map((record) => record[1]) };
+}
+
 /** A cache of the parsed definitions. It sees the changes of other threads only after `refresh`. */
 export class Catalog {
   /** The indexes by name. The map is replaced with each change. */
@@ -36,11 +46,12 @@ export class Catalog {
   signature = 0;
   /** About what the parsed indexes take of the heap. */
   heapBytes = 0;
-  /** Why definitions of a file cannot be used, by the name of the index. A later version may have written them. */
+  /** Why definitions cannot be used, by the name of the index. Redis or a later version has written them. */
   readonly errors = new Map<string, string>();
   private readonly store: ScriptStore;
   private readonly parsed = new WeakMap<Definition, CatalogEntry>();
-  private readonly byAlias = new Map<string, CatalogEntry>();
+  /** The name of the index of each alias. */
+  private readonly byAlias = new Map<string, string>();
   private changes = -1;
   private prefixTable: PrefixTable<CatalogEntry> | null = null;
 
@@ -59,10 +70,11 @@ export class Catalog {
     this.signature = this.heapBytes = 0;
     this.prefixTable = null;
     for (const [name, definition] of store.definitions) {
-      const entry = name.startsWith(NAME_PREFIX) ? this.entryOf(definition) : null;
+      if (!name.startsWith(NAME_PREFIX)) continue;
+      for (const alias of storedIndex(definition).aliases) this.byAlias.set(alias, name.slice(NAME_PREFIX.length));
+      const entry = this.entryOf(definition);
       if (entry === null) continue;
       entries.set(entry.index.name, entry);
-      for (const alias of entry.aliases) this.byAlias.set(alias, entry);
       this.heapBytes += entry.index.heapBytes;
       this.signature = (this.signature + entry.id) % 2 ** 52;
     }
@@ -76,10 +88,10 @@ export class Catalog {
   private entryOf(definition: Definition): CatalogEntry | null {
     const known = this.parsed.get(definition);
     if (known !== undefined) return known;
-    const [words, ...aliasRecords] = definition.records;
+    const { words, aliases } = storedIndex(definition);
     try {
       const id = createHash('sha1').update(JSON.stringify(words)).digest().readUIntLE(0, 6) + 1;
-      const entry = { index: new IndexDefinition(words), id, aliases: aliasRecords.map((record) => record[1]) };
+      const entry = { index: new IndexDefinition(words), id, aliases };
       this.parsed.set(definition, entry);
       return entry;
     } catch (error) {
@@ -90,14 +102,27 @@ export class Catalog {
   }
 
   /** Finds an index by its name or an alias. Throws SearchError if its definition cannot be used. */
-  find(name: string): CatalogEntry | undefined {
+  find(nameOrAlias: string): CatalogEntry | undefined {
+    const name = this.nameOf(nameOrAlias);
+    if (name === undefined) return undefined;
     const error = this.errors.get(name);
     if (error !== undefined) throw new SearchError(`ERR this version cannot use the definition of the index: ${error}`);
-    return this.entries.get(name) ?? this.byAlias.get(name);
+    return this.entries.get(name);
   }
 
-  withAlias(alias: string): CatalogEntry | undefined {
+  /** Returns the name of the index with this name or alias. This and the next two methods know all definitions. */
+  nameOf(nameOrAlias: string): string | undefined {
+    return this.entries.has(nameOrAlias) || this.errors.has(nameOrAlias) ? nameOrAlias : this.ownerOf(nameOrAlias);
+  }
+
+  /** Returns the name of the index with this alias. */
+  ownerOf(alias: string): string | undefined {
     return this.byAlias.get(alias);
+  }
+
+  stored(name: string): StoredIndex | undefined {
+    const definition = this.store.definitions.get(NAME_PREFIX + name);
+    return definition && storedIndex(definition);
   }
 
   /** Stores an index with the words of its FT.CREATE. Throws SearchError if there is no room. */

@@ -2,6 +2,9 @@
  * The commands that change definitions. They run under all latches and are recorded in all journals as one transaction;
  * a replay uses the records of shard 0 only. A replay may meet what it is about to create (DEBUG RELOAD), so it
  * replaces and never refuses.
+ *
+ * A record may have an option that Skein lacks. Its definition is kept all the same, and the queries of that index say
+ * why they fail. So nothing is lost, and the keys go on arriving.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
@@ -18,7 +21,7 @@ import { SearchError } from '../search-error.ts';
 import { textsOf, Words } from '../words.ts';
 import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
 import { ownWords } from './redis-records.ts';
-import { IndexDefinition } from './schema.ts';
+import { IndexDefinition, usableDefinition } from './schema.ts';
 
 /** Each thread keeps all definitions in its heap. */
 const MAX_INDEXES = 1000;
@@ -54,6 +57,11 @@ function checkClient(ctx: CommandContext, entry: { index: Pick<IndexDefinition, 
   if (!ctx.isRecord && ctx.session !== null && entry !== undefined) checkRights(ctx.session, ctx.args, entry.index);
 }
 
+/** Works like `checkClient` for an index by its name. A definition that cannot be used may have any prefix. */
+function checkClientOf(ctx: CommandContext, catalog: Catalog, name: string | undefined): void {
+  if (name !== undefined) checkClient(ctx, catalog.entries.get(name) ?? { index: { prefixes: [''] } });
+}
+
 function existing(catalog: Catalog, name: string): CatalogEntry {
   const entry = catalog.find(name);
   if (entry === undefined) throw new SearchError(UNKNOWN_INDEX);
@@ -83,15 +91,18 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   const words = ['FT.CREATE', ...rest];
   checkSize(ctx, words[1], words);
   if (!ctx.replaysRecords && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
-  if (!ctx.isRecord && catalog.entries.size >= MAX_INDEXES)
-    throw new SearchError(`ERR there can be at most ${MAX_INDEXES} indexes`);
+  const memory = ctx.spaces[CURSOR_SHARD].index;
+  if (memory !== null) freeEndedCursors(memory, catalog);
+  if (ctx.isRecord) {
+    catalog.put(words, []);
+    return words;
+  }
+  if (catalog.entries.size >= MAX_INDEXES) throw new SearchError(`ERR there can be at most ${MAX_INDEXES} indexes`);
   const index = new IndexDefinition(words);
   checkClient(ctx, { index });
   checkHeap(ctx, catalog, index.heapBytes);
-  const memory = ctx.spaces[CURSOR_SHARD].index;
-  if (memory !== null) freeEndedCursors(memory, catalog);
   const create = (): void => catalog.put(words, []);
-  if (index.skipsAt.size > 0 && !ctx.isRecord) {
+  if (index.skipsAt.size > 0) {
     // The server's own commands restore a snapshot, and then no changed keys wait.
     if (ctx.session !== null) resultOfSteps(ctx, () => createSteps(ctx));
     createEmpty(ctx, words[1], create);
@@ -108,7 +119,20 @@ export function* createSteps(ctx: CommandContext): Steps<true> {
   return true;
 }
 
+/** Applies a record of FT.ALTER after which the index cannot be used, and returns it. Returns null for any other. */
+function alterUnusable(catalog: Catalog, texts: readonly string[]): string[] | null {
+  const name = catalog.nameOf(texts[1]);
+  if (name === undefined) return null;
+  const { words, aliases } = catalog.stored(name)!;
+  const altered = [...words, ...texts.slice(4)];
+  if (usableDefinition(altered) !== null) return null;
+  catalog.put(altered, aliases);
+  return ['FT.ALTER', name, ...texts.slice(2)];
+}
+
 export const ftAlter = changing((ctx, catalog, texts) => {
+  const record = ctx.isRecord ? alterUnusable(catalog, texts) : null;
+  if (record !== null) return record;
   const { index, aliases } = existing(catalog, texts[1]);
   checkClient(ctx, { index });
   const rest = new Words(texts, 2);
@@ -145,11 +169,10 @@ export const ftDropindex = changing((ctx, catalog, texts) => {
   // Some versions of redis-py send an empty argument in place of DD.
   const hasOption = texts.length > 3 || (texts[2] ?? '') !== '';
   if (hasOption && !deletesDocuments(ctx.args)) throw new Words(texts, texts.length - 1).unknown();
-  const name = catalog.errors.has(texts[1]) ? texts[1] : catalog.find(texts[1])?.index.name;
+  const name = catalog.nameOf(texts[1]);
   if (name === undefined && ctx.replaysRecords) return null;
   if (name === undefined) throw new SearchError(UNKNOWN_INDEX);
-  // A definition that cannot be read may have any prefix.
-  checkClient(ctx, catalog.entries.get(name) ?? { index: { prefixes: [''] } });
+  checkClientOf(ctx, catalog, name);
   // The deletions have records of their own.
   const error = ctx.isRecord ? null : resultOfSteps(ctx, () => dropSteps(ctx, ctx.args));
   if (error !== null) {
@@ -162,38 +185,42 @@ export const ftDropindex = changing((ctx, catalog, texts) => {
 }, true);
 
 function removeAlias(catalog: Catalog, alias: string): boolean {
-  const entry = catalog.withAlias(alias);
-  if (entry === undefined) return false;
+  const owner = catalog.ownerOf(alias);
+  if (owner === undefined) return false;
+  const { words, aliases } = catalog.stored(owner)!;
   catalog.put(
-    entry.index.words,
-    entry.aliases.filter((one) => one !== alias),
+    words,
+    aliases.filter((one) => one !== alias),
   );
   return true;
 }
 
 function setAlias(ctx: CommandContext, catalog: Catalog, [, alias, name]: string[]): string[] {
-  const entry = catalog.entries.get(name);
+  const entry = catalog.stored(name);
+  // The index was in a snapshot of Redis. The alias must not stay with the one that it has left.
+  if (entry === undefined && ctx.redisVersion > 0 && removeAlias(catalog, alias)) return ['FT.ALIASDEL', alias];
   if (entry === undefined) throw new SearchError(`${UNKNOWN_INDEX} (or name is an alias itself)`);
-  for (const one of [entry, catalog.withAlias(alias)]) checkClient(ctx, one);
+  for (const one of [name, catalog.ownerOf(alias)]) checkClientOf(ctx, catalog, one);
   checkSize(ctx, alias, []);
   const others = entry.aliases.filter((one) => one !== alias);
-  if (!ctx.isRecord && catalog.entries.has(alias)) throw new SearchError('Alias conflicts with an existing index name');
+  if (!ctx.isRecord && catalog.stored(alias) !== undefined)
+    throw new SearchError('Alias conflicts with an existing index name');
   if (!ctx.isRecord && others.length >= MAX_ALIASES)
     throw new SearchError(`ERR an index can have at most ${MAX_ALIASES} aliases`);
   removeAlias(catalog, alias);
-  catalog.put(entry.index.words, [...others, alias]);
+  catalog.put(entry.words, [...others, alias]);
   return ['FT.ALIASUPDATE', alias, name];
 }
 
 export const ftAliasupdate = changing(setAlias);
 
 export const ftAliasadd = changing((ctx, catalog, texts) => {
-  if (!ctx.replaysRecords && catalog.withAlias(texts[1]) !== undefined) throw new SearchError('Alias already exists');
+  if (!ctx.replaysRecords && catalog.ownerOf(texts[1]) !== undefined) throw new SearchError('Alias already exists');
   return setAlias(ctx, catalog, texts);
 });
 
 export const ftAliasdel = changing((ctx, catalog, [, alias]) => {
-  checkClient(ctx, catalog.withAlias(alias));
+  checkClientOf(ctx, catalog, catalog.ownerOf(alias));
   if (!removeAlias(catalog, alias) && !ctx.replaysRecords) throw new SearchError('Alias does not exist');
   return ['FT.ALIASDEL', alias];
 });
@@ -211,13 +238,13 @@ export function ftList(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 /** Replies with the commands that create each index and its aliases. Equal indexes get equal commands. */
 function listWithCode(ctx: CommandContext, catalog: Catalog, names: readonly string[], reply: ReplyWriter): void {
   if (ctx.args.count > 2 || !ctx.args.equalsIgnoreCase(1, 'withcode')) throw new SearchError(ERR.SYNTAX);
-  const entries = names.map((name) => existing(catalog, name));
-  for (const entry of entries) checkClient(ctx, entry);
-  reply.array(entries.length);
-  for (const { index, aliases } of entries) {
+  for (const name of names) checkClientOf(ctx, catalog, name);
+  reply.array(names.length);
+  for (const name of names) {
+    const { words, aliases } = catalog.stored(name)!;
     reply.array(1 + aliases.length);
     // A copy that skipped its keys would lack the documents that this index has got since.
-    reply.bulkTexts(index.words.filter((_, at) => !index.skipsAt.has(at)));
-    for (const alias of aliases.toSorted()) reply.bulkTexts(['FT.ALIASADD', alias, index.name]);
+    reply.bulkTexts(words.filter((_, at) => !catalog.entries.get(name)?.index.skipsAt.has(at)));
+    for (const alias of aliases.toSorted()) reply.bulkTexts(['FT.ALIASADD', alias, name]);
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Catalog } from './catalog.ts';
-import { IndexDefinition } from './schema.ts';
+import { usableDefinition } from './schema.ts';
 
 /** Redis Stack writes these names as they are. Redis 8 puts `_` before them, and before those of the commands. */
 const CONDITIONAL_NAMES: Readonly<Record<string, readonly string[]>> = {
@@ -25,13 +25,14 @@ export function redisNamesOf(command: string): string[] {
 
 /**
  * Returns the words for Skein's handler, or null if a record of Redis has nothing to do here. The words of any other
- * command stay as they are. Throws SearchError.
+ * command stay as they are.
  */
 export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[]): string[] | null {
   if (!ctx.isRecord) return words;
   const name = words[0].toLowerCase();
   const recorded = Object.keys(CONDITIONAL_NAMES).find((one) => redisNamesOf(one).includes(name));
-  const has = (index: string): boolean => catalog.entries.has(index) || catalog.errors.has(index);
+  const has = (index: string): boolean => catalog.stored(index) !== undefined;
+  const isAlias = catalog.ownerOf(words[1]) !== undefined;
   switch (recorded ?? (ctx.redisVersion > 0 ? name : '')) {
     case 'ft.create':
       return has(words[1]) ? null : words;
@@ -39,24 +40,24 @@ export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[])
       return alteration(catalog, words);
     case 'ft.dropindex':
       // The options say what happens to the documents, whose deletions have records of their own.
-      return has(words[1]) || catalog.withAlias(words[1]) !== undefined ? words.slice(0, 2) : null;
+      return has(words[1]) || isAlias ? words.slice(0, 2) : null;
     case 'ft.aliasadd':
-      return has(words[2]) && catalog.withAlias(words[1]) === undefined ? words : null;
+      return has(words[2]) && !isAlias ? words : null;
     case 'ft.aliasupdate':
-      // An alias must not stay with an index that it has left, so that fails.
-      return has(words[2]) || catalog.withAlias(words[1]) !== undefined ? words : null;
+      return has(words[2]) || isAlias ? words : null;
     case 'ft.aliasdel':
-      return catalog.withAlias(words[1]) === undefined ? null : words;
+      return isAlias ? words : null;
     default:
       return words;
   }
 }
 
 function alteration(catalog: Catalog, all: string[]): string[] | null {
-  const index = catalog.find(all[1])?.index;
-  if (index === undefined) return null;
+  const name = catalog.nameOf(all[1]);
+  if (name === undefined) return null;
   // A replica of Redis, too, indexes all keys at its next full synchronization.
   const words = all[2].toUpperCase() === 'SKIPINITIALSCAN' ? all.toSpliced(2, 1) : all;
-  const { fields } = new IndexDefinition(['FT.CREATE', '', 'SCHEMA', ...words.slice(4)]);
-  return fields.every(({ name }) => index.field(name) !== undefined) ? null : words;
+  const index = catalog.entries.get(name)?.index;
+  const added = usableDefinition(['FT.CREATE', '', 'SCHEMA', ...words.slice(4)]);
+  return added?.fields.every((field) => index?.field(field.name) !== undefined) ? null : words;
 }

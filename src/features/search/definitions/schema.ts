@@ -186,6 +186,16 @@ export class IndexDefinition {
   }
 }
 
+/** Returns the definition, or null if its words are wrong or have an option that Skein lacks. */
+export function usableDefinition(words: readonly string[]): IndexDefinition | null {
+  try {
+    return new IndexDefinition(words);
+  } catch (error) {
+    if (error instanceof SearchError) return null;
+    throw error;
+  }
+}
+
 const FLAGS: Readonly<Record<FieldType, readonly string[]>> = {
   TEXT: ['NOSTEM', 'WITHSUFFIXTRIE', 'INDEXEMPTY', 'INDEXMISSING', 'SORTABLE', 'UNF', 'NOINDEX'],
   TAG: ['CASESENSITIVE', 'WITHSUFFIXTRIE', 'INDEXEMPTY', 'INDEXMISSING', 'SORTABLE', 'UNF', 'NOINDEX'],

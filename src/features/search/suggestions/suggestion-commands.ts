@@ -22,6 +22,7 @@ import { parseFloatStrict, parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, GENERIC_EVENT, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import { redisNamesOf } from '../definitions/redis-records.ts';
 import { SearchError } from '../search-error.ts';
 import { type Completion, type CompletionRequest, CompletionSearch } from './completions.ts';
 import {
@@ -209,6 +210,7 @@ export const SUGGESTION_COMMANDS: readonly CommandSpec[] = [
       optionalToken('INCR'),
       option('PAYLOAD', text('payload')),
     ],
+    recordedAs: redisNamesOf('ft.sugadd'),
     run: replyingErrors(ftSugadd),
   }),
   family('ft.sugdel', '1.0.0', 3, ['write', 'module'], WRITTEN, {
@@ -216,6 +218,7 @@ export const SUGGESTION_COMMANDS: readonly CommandSpec[] = [
     complexity: LOOK_UP,
     arguments: [keyArgument(), text('string')],
     freesOnly: true,
+    recordedAs: redisNamesOf('ft.sugdel'),
     run: replyingErrors(ftSugdel),
   }),
   family('ft.sugget', '1.0.0', -3, ['readonly', 'module'], READ, {

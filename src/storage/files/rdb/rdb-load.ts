@@ -11,6 +11,7 @@ import { skipRdbValue } from '../../keyspace/data-type-table.ts';
 import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../keyspace/entry.ts';
 import { setUsage } from '../../keyspace/key-usage.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
+import { skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
 import { RDB_OPCODE, RDB_TYPE } from '../../keyspace/rdb/rdb-types.ts';
 import { ForeignValueError } from '../../keyspace/rdb/rdb-unknown.ts';
 import { RdbValueReader, READ } from '../../keyspace/rdb/rdb-value-reader.ts';
@@ -354,6 +355,8 @@ class RdbLoad extends RdbWalk {
   private skipOrRefuse(error: DamagedRdbError, keyBytes: number): void {
     if (!(error instanceof ForeignValueError)) throw error;
     const key = this.key.toString('latin1', 0, Math.min(keyBytes, MAX_SKIPPED_KEY_BYTES));
+    // Only a value whose other parts are sound is foreign, and not damaged.
+    skipModuleParts(this.reader);
     if (this.skipKey === null) throw error.withKey(key);
     this.skippedInStep.push({ db: this.db, key, type: error.type });
   }

@@ -68,10 +68,9 @@ export function* readStringPart(from: RdbReader, maxBytes: number): Generator<vo
 }
 
 /**
- * Gives up a value of the form `id` that may be sound, but has something that Skein cannot use. `from` must be before a
- * part. It is moved behind the value, so that a load can leave the key out.
+ * Gives up a value of the form `id` that may be sound, but has something that Skein cannot use. The reader must be
+ * before a part, so that a load can skip the rest and leave the key out.
  */
-export function refuseModuleValue(from: RdbReader, id: bigint, what: string): never {
-  skipModuleParts(from);
+export function refuseModuleValue(id: bigint, what: string): never {
   throw new ForeignValueError(moduleName(id), what);
 }

@@ -24,7 +24,7 @@ const ADVICE_FOR_OPCODES =
 export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
 const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
 
-/** Thrown for a value of a known type that has something which Skein lacks. The reader is behind the value. */
+/** Thrown for a value of a known type that has something which Skein lacks. The reader is before a part. */
 export class ForeignValueError extends UnknownRdbError {
   /** The name of the type, as the command TYPE has it. */
   readonly type: string;

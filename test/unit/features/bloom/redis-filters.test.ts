@@ -1,6 +1,7 @@
-/** The filters that Redis saves: two real samples, and larger ones from a plain model that agrees with the first. */
+/** The filters that Redis saves: bits that real servers have set, and larger filters from a plain model. */
 import { expect, test } from 'vitest';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
+import { moduleId } from '../../../../src/storage/keyspace/rdb/rdb-unknown.ts';
 import { joined, longLength, sealed, TAIL_BYTES } from '../../../support/module-payloads.ts';
 import { BloomServer, items, ones, restoreDamaged } from './bloom-server.ts';
 
@@ -75,6 +76,18 @@ test('an item sets the bits that it sets in Redis', () => {
   expect(server.dump('f').toString('hex')).toContain(DOCUMENTED_BITS);
 });
 
+test('two layers have the bits that Redis 8.10 shows for them', () => {
+  // BF.RESERVE f 0.1 5 EXPANSION 2, and then the letters from a to l.
+  const first = { capacity: 5, hashes: 5, bytes: 8, added: [...'abcde'] };
+  const second = { capacity: 10, hashes: 6, bytes: 16, added: [...'fghijkl'] };
+  const bits = ['30c5a08c509a2928', '85090043064d083070984250c211a5a4'];
+  expect([first, second].map((layer) => bitsOf(layer).toString('hex'))).toEqual(bits);
+  const server = new BloomServer();
+  server.call('RESTORE f 0', sealed(bodyOf([first, { ...second, added: [] }])));
+  expect(server.call('BF.MADD f', ...'abcdefghijkl')).toEqual([0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1, 1]);
+  expect(server.dump('f').toString('hex')).toContain(bits.join(''));
+});
+
 test('a real payload loads with its sizes', () => {
   const server = new BloomServer();
   expect(server.call('RESTORE f 0', sealed(HEAD, REPORTED))).toBe('OK');
@@ -108,11 +121,26 @@ test('a filter keeps its items while it grows, moves in memory and is saved, and
 
 test('a filter that does not scale is full at its capacity, and unknown options are refused', () => {
   const server = new BloomServer();
-  const small = { ...DOCUMENTED, capacity: 2 };
+  // Redis 8.10 shows the options 13 and these bits after BF.RESERVE f 0.1 10 NONSCALING and BF.ADD f a.
+  const small = { capacity: 10, hashes: 4, bytes: 8, added: ['a'] };
+  expect(bitsOf(small).toString('hex')).toBe('0004000800100020');
   server.call('RESTORE f 0', sealed(bodyOf([small], 13)));
-  expect(server.call('BF.MADD f item1 a b')).toEqual([0, 1, '-ERR non scaling filter is full']);
+  const replies = server.call('BF.MADD f a', ...items(30)) as unknown[];
+  expect([replies[0], ones(replies), replies.at(-1)]).toEqual([0, 9, '-ERR non scaling filter is full']);
   // Without this option, the hash has 32 bits.
   expect(server.call('RESTORE g 0', sealed(bodyOf([small], 1)))).toMatch(/^-ERR Bad data/);
+});
+
+test('a filter cannot have more items than it can count', () => {
+  // It would be saved with too few items for its pages, and then the file could not be loaded.
+  const payloadWith = (count: number) => {
+    const sizes = [2_500_000_000, 1, 1, count, 1, 2 ** 31, 1, 1];
+    const id = moduleId('SkeinBlom', 2).toString(16).padStart(16, '0');
+    return sealed('07 81', id, ...sizes.map((size) => `02 81 ${size.toString(16).padStart(16, '0')}`), '00');
+  };
+  const server = new BloomServer();
+  expect(server.call('RESTORE f 0', payloadWith(5))).toBe('OK');
+  expect(server.call('RESTORE g 0', payloadWith(2 ** 32 + 5))).toMatch(/^-ERR Bad data/);
 });
 
 test('each damaged byte is refused, or gives a filter that works, and no memory is lost', () => {
