@@ -11,6 +11,7 @@ import { dirname, join } from 'node:path';
 import { type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { bundleForPrograms } from './build-library.ts';
+import { licenses } from './build-licenses.ts';
 import { declarations } from './build-types.ts';
 import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
 
@@ -123,7 +124,7 @@ export function writeBundle(directory: string, files: readonly BuiltFile[]): voi
 
 /** Nothing of an earlier build stays, and a build that fails leaves that one alone. */
 async function build(directory: string): Promise<void> {
-  const files = [...(await bundle()), ...(await bundleForPrograms()), ...declarations()];
+  const files = [...(await bundle()), ...(await bundleForPrograms()), ...declarations(), licenses()];
   const making = `${directory}.${process.pid}`;
   writeBundle(making, files);
   rmSync(directory, { recursive: true, force: true });

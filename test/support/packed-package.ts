@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { cachedBuild, SOURCES } from '../../build/cached-build.ts';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
@@ -50,8 +50,10 @@ export async function installPackage(home: string): Promise<void> {
   mkdirSync(installed, { recursive: true });
   run('tar', ['-xzf', await tarball(), '--strip-components=1', '-C', installed], home);
   const { bin, dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as PackageJson;
-  for (const name of Object.keys(dependencies))
+  for (const name of Object.keys(dependencies)) {
+    mkdirSync(dirname(join(modules, name)), { recursive: true });
     symlinkSync(join(PROJECT_DIRECTORY, 'node_modules', name), join(modules, name));
+  }
   mkdirSync(join(modules, '.bin'));
   symlinkSync(join(installed, bin.skein), join(modules, '.bin/skein'));
 }

@@ -19,6 +19,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SKEIN_VERSION } from '../../../src/config/version.ts';
+import { sealed } from '../../support/module-payloads.ts';
 import { copyProject, installPackage, type PackageJson, run } from '../../support/packed-package.ts';
 import { PROJECT_DIRECTORY, type ServerCommand } from '../../support/server-command.ts';
 import { freePort, ServerGroup, type StartOptions } from '../../support/server-process.ts';
@@ -69,6 +70,13 @@ describeSkein('the package', () => {
       'skein.conf',
     ]);
     expect(globSync(['**/*.map', '{bench,dist}/**/*.md', 'docs/internals'], { cwd: installed })).toEqual([]);
+  });
+
+  test('has the licences of the libraries that it has copies of', () => {
+    const text = readFileSync(join(installed, 'dist/THIRD-PARTY-LICENSES.txt'), 'utf8');
+    for (const name of ['@orama/stemmers', 'cborg', 'preact']) expect(text).toContain(`==== ${name} `);
+    // Some libraries only refer to this text.
+    expect(text).toContain('TERMS AND CONDITIONS FOR USE, REPRODUCTION, AND DISTRIBUTION');
   });
 
   test('takes at most 14 MB', () => {
@@ -172,6 +180,14 @@ describeSkein('the package', () => {
     run(process.execPath, [...start.command.args, 'check', snapshot], home);
     const again = servers.add(await server.restart());
     expect(await (await again.connect()).call('GET', 'kept')).toBe('yes');
+  });
+
+  test('finds the libraries that it loads at their first use', async () => {
+    const client = await (await servers.start(start)).connect();
+    await client.must('FT.CREATE', 'i', 'ON', 'JSON', 'LANGUAGE', 'german', 'SCHEMA', '$.a', 'TEXT');
+    // This is {"a":"Katzen"} in CBOR.
+    await client.must('RESTORE', 'k', 0, sealed('07 8145e25238df912c04 05 0a a1 6161 66 4b61747a656e 00'));
+    expect(await client.must('FT.SEARCH', 'i', 'katze', 'NOCONTENT')).toEqual([1, 'k']);
   });
 
   test('includes the tuner and its load generator', () => {

@@ -1,6 +1,7 @@
 /** JSON.SET, and what JSON.MSET and JSON.MERGE share with it. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { reserveRecord } from '../../../engine/api/long-records.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -90,6 +91,8 @@ export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const path = pathArgument(ctx, 2);
   const text = ctx.build === null ? valueToSet(ctx, floats) : (ctx.build.source as LongValue).text();
   const entry = documentEntry(ctx, ctx.findWrite(1));
+  // The rounded numbers can be many times as long as the argument.
+  if (floats !== null && !reserveRecord(ctx, ctx.ks, 1, text.end - text.start, reply)) return;
   if (path.segments.length === 0) {
     if (condition === (entry === 0 ? 'xx' : 'nx')) return reply.null();
     if (ctx.build === null) {

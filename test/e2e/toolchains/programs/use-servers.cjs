@@ -8,6 +8,8 @@ const { join } = process.getBuiltinModule('node:path');
 /** Deno cannot keep a journal, so its servers keep snapshots. */
 const STORAGE = 'deno' in process.versions ? { save: '3600 1' } : { appendonly: true };
 const RECURSION = 'local function f(n) return 1 + f(n + 1) end return f(1)';
+/** The payload of {"a":1} in the form of Redis 8.8. */
+const IN_CBOR = '078145e25238df912c040504a1616101000b00de5ccf754fe9c249';
 const FOUND = '*2\r\n:1\r\n$6\r\nshoe:1';
 
 /** Sends an inline command over a new socket, and resolves with the reply as it is sent. */
@@ -34,6 +36,8 @@ async function useServer(createServer, options) {
     assert.match(await send(server, 'INFO everything'), /aof_enabled:/);
     assert.strictEqual(await send(server, `JSON.SET list $ '["ab","cd"]'`), '+OK');
     assert.strictEqual(await send(server, `JSON.GET list '$[?(@ =~ "^c")]'`), '$6\r\n["cd"]');
+    assert.strictEqual(await send(server, `RESTORE moved 0 "${IN_CBOR.replace(/../g, '\\x$&')}"`), '+OK');
+    assert.strictEqual(await send(server, 'JSON.GET moved'), '$7\r\n{"a":1}');
     assert.strictEqual(await send(server, 'BF.ADD seen ab'), ':1');
     assert.strictEqual(await send(server, 'VADD near VALUES 2 1 0 east'), ':1');
     assert.strictEqual(await send(server, 'FT.CREATE shoes ON JSON PREFIX 1 shoe: SCHEMA $.name AS name TEXT'), '+OK');

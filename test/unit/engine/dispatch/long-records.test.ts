@@ -60,6 +60,18 @@ test.each([
   expect(state()).not.toEqual(before);
 });
 
+test('JSON.SET asks for the length that its numbers have after FPHA', () => {
+  limitJournals(Infinity);
+  send('DEL', near);
+  const numbers = `[${new Array(70_000).fill('1e15')}]`;
+  // In a transaction the long value is not built in steps.
+  const setNumbers = () => [send('MULTI'), send('JSON.SET', near, '$', numbers, 'FPHA', 'FP64'), send('EXEC')].at(-1);
+  limitJournals(1.5 * MIB);
+  expect([setNumbers(), send('EXISTS', near)]).toEqual([`*1\r\n-${ERR.OOM}\r\n`, ':0\r\n']);
+  limitJournals(Infinity);
+  expect(setNumbers()).toBe('*1\r\n+OK\r\n');
+});
+
 test.each([['SET'], ['SETNX']])('%s gives back the blocks that the journal has held for it', (name) => {
   limitJournals(Infinity);
   let releases = 0;
