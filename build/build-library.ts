@@ -115,9 +115,18 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
       if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('re2js');";
       if (id.endsWith('load-cbor.ts'))
         return "import { Tokenizer } from 'cborg'; export const loadCbor = () => ({ Tokenizer });";
-      return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
+      return id.endsWith('page-source.ts') ? pageLoader(page) : null;
     },
   };
+}
+
+const pack = (text: string | Buffer): string => gzipSync(text).toString('base64');
+/** This is the code of the function that undoes `pack`. */
+const UNPACK = "((text) => process.getBuiltinModule('node:zlib').gunzipSync(Buffer.from(text, 'base64')).toString())";
+
+/** Returns the code that stands for page-source.ts. The page is packed, because the threads have a copy of it, too. */
+function pageLoader(page: readonly BuiltFile[]): string {
+  return `export const pageSource = async () => JSON.parse(${UNPACK}('${pack(JSON.stringify(page))}'));`;
 }
 
 /**
@@ -126,16 +135,15 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
  */
 function stemmerLoader(): string {
   const { resolve } = createRequire(import.meta.url);
-  const pack = (name: string): string => gzipSync(readFileSync(resolve(`@orama/stemmers/${name}`))).toString('base64');
-  const packed = Object.fromEntries([...STEMMER_MODULES.values()].map((name) => [name, pack(name)]));
+  const codeOf = (name: string): Buffer => readFileSync(resolve(`@orama/stemmers/${name}`));
+  const packed = Object.fromEntries([...STEMMER_MODULES.values()].map((name) => [name, pack(codeOf(name))]));
   return `/*! @orama/stemmers: Apache-2.0, https://www.apache.org/licenses/LICENSE-2.0 */
     const PACKED = ${JSON.stringify(packed)};
     const loaded = {};
     export function loadStemmer(name) {
       if (loaded[name] !== undefined) return loaded[name];
       const members = {};
-      const code = process.getBuiltinModule('node:zlib').gunzipSync(Buffer.from(PACKED[name], 'base64'));
-      new Function('exports', code.toString())(members);
+      new Function('exports', ${UNPACK}(PACKED[name]))(members);
       return (loaded[name] = members);
     }`;
 }

@@ -45,7 +45,7 @@ export const ROOT = {
   table: 10,
 } as const;
 /** The words of a layer in the table. */
-export const LAYER = { capacity: 0, hashes: 1, bytes: 2 } as const;
+const LAYER = { capacity: 0, hashes: 1, bytes: 2 } as const;
 export const LAYER_WORDS = 3;
 const ROOT_BYTES = 48;
 

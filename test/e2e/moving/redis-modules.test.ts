@@ -110,7 +110,7 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
       command: SKEIN,
       options: { workers: 1, replicaof: ['127.0.0.1', own.port] },
     });
-    onTestFinished(() => replica.kill());
+    onTestFinished(async () => void (await replica.kill()));
     const atReplica = await replica.connect();
     await infoBecomes(atReplica, 'master_link_status', 'up');
     const { code, text } = await handOver(await withIndexes(redis, { shoes: SHOES }), '--aliases', '');
