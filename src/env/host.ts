@@ -31,6 +31,8 @@ export interface Host {
   readonly clock: Clock;
   /** True if the periodic tasks must not keep the process alive. */
   readonly letsProcessEnd?: boolean;
+  /** If true, `soon` does not let the event loop turn, so work that may go on for seconds must use `after`. */
+  readonly isPrompt?: boolean;
   /** Returns the Unix time in µs. */
   nowMicros(): number;
   /** Runs `run` in the next iteration of the event loop. */

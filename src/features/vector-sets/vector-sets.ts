@@ -287,6 +287,7 @@ export class VectorSets implements ValueKind, TieBreak {
   releaseStep(root: number, _encoding: number, budget: number): boolean {
     const { arena, tree } = this;
     const names = this.word(root, ROOT.names);
+    this.rows.stopLinking(this.word(root, ROOT.rows));
     for (; tree.count(names) > 0; budget--) {
       if (budget <= 0) return true;
       const element = tree.removeRank(names, tree.count(names) - 1);

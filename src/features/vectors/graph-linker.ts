@@ -20,6 +20,8 @@ const PRUNED_SHARE = 7 / 8;
  */
 const MAX_TWINS = 8;
 const GROUPS_PER_LOOK = 1024;
+/** A graph keeps its turn for this many jobs, so its rows stay in the cache, and the others are seldom looked at. */
+const JOBS_PER_TURN = 128;
 const NANOS = { look: 2000, job: 5000 } as const;
 
 type Work<Result = void> = Generator<void, Result, void>;
@@ -39,6 +41,7 @@ export class GraphLinker {
   /** The work on the graph with this identity, or null. It returns false if it has found nothing to do. */
   private job: Work<boolean> | null = null;
   private identity = -1;
+  private jobsLeft = 0;
   /** The jobs that have found nothing since the last that has, because other threads had taken the rest. */
   private idleJobs = 0;
   /** The link to the row that the job works on, or 0, and the bytes of that row. */
@@ -64,7 +67,7 @@ export class GraphLinker {
    */
   step(pace: Pace, beginsMore = true): boolean {
     this.pace = pace;
-    if (this.job !== null && !this.reopen()) this.job = null;
+    if ((this.job !== null || this.jobsLeft > 0) && !this.reopen()) [this.job, this.jobsLeft] = [null, 0];
     do {
       if (this.job === null && !(beginsMore && this.begin())) return false;
       const result = this.job!.next();
@@ -81,8 +84,17 @@ export class GraphLinker {
       yield new OpenGraph(arena, graph);
   }
 
-  /** Begins a job in the next graph with a backlog. Returns false if there is none in which it could find work. */
+  /** Begins a job. Returns false if there is no graph in which it could find work. */
   private begin(): boolean {
+    if (!(this.jobsLeft > 0 && this.idleJobs === 0 && this.graph.backlog > 0) && !this.openNext()) return false;
+    this.jobsLeft--;
+    this.job = this.doSomething();
+    return true;
+  }
+
+  /** Gives the turn to the next graph with a backlog. */
+  private openNext(): boolean {
+    this.jobsLeft = 0;
     const waiting = [...this.graphs()].filter(({ backlog }) => backlog > 0);
     this.backlog = waiting.reduce((sum, { backlog }) => sum + backlog, 0);
     if (this.idleJobs >= waiting.length) {
@@ -93,12 +105,12 @@ export class GraphLinker {
     if (graph.identity !== this.identity) this.space = new RowDistances(this.kernel, this.rows, graph.get(GRAPH.table));
     this.identity = graph.identity;
     this.subject = 0;
+    this.jobsLeft = JOBS_PER_TURN;
     this.open(graph);
-    this.job = this.doSomething();
     return true;
   }
 
-  /** Returns false if the graph of the job is gone. */
+  /** Returns false if the graph that has the turn is gone. */
   private reopen(): boolean {
     const graph = this.graphs().find(({ identity }) => identity === this.identity);
     if (graph === undefined) return false;

@@ -15,6 +15,8 @@ const CHECK_MS = 100;
  * little to do wait little, and clients with much to do leave half of the time.
  */
 const SLICE_MS = { min: 0.15, max: 1 } as const;
+/** After this time without a latch it waits between its attempts. */
+const MAX_RETRY_MS = 2;
 /** A thread takes a tenth of a second to start, and this many rows take a second or more. */
 const ROWS_PER_WORKER = 4096;
 
@@ -36,6 +38,7 @@ class GraphUpkeep {
   private checks: number;
   private isScheduled = false;
   private lastEndMs = 0;
+  private lastEntryMs = 0;
 
   constructor(worker: WorkerThread, arenas: readonly Arena[]) {
     this.worker = worker;
@@ -63,30 +66,41 @@ class GraphUpkeep {
   }
 
   private readonly run = (): void => {
+    const { shards } = this;
     const { host } = this.worker;
     const { uptimeMs } = host.clock;
     const beganMs = uptimeMs();
     const endMs = beganMs + Math.min(SLICE_MS.max, Math.max(SLICE_MS.min, beganMs - this.lastEndMs));
-    while (this.shards.length > 0 && !this.step(this.shards[0], endMs)) this.shards.shift();
+    for (let left = shards.length; left > 0; left--) {
+      const outcome = this.step(shards[0], endMs);
+      if (outcome !== 'refused') this.lastEntryMs = beganMs;
+      if (outcome === 'more') break;
+      const shard = shards.shift()!;
+      if (outcome === 'refused' && (this.linkers.get(shard)?.backlog ?? 1) > 0) shards.push(shard);
+    }
     this.lastEndMs = uptimeMs();
-    this.isScheduled = this.shards.length > 0;
+    this.isScheduled = shards.length > 0;
     if (!this.isScheduled) return;
     // A graph is no reason for a program to go on.
-    if (host.letsProcessEnd === true) host.after(1, this.run).unref();
+    if (host.isPrompt === true || beganMs - this.lastEntryMs > MAX_RETRY_MS) host.after(1, this.run).unref();
     else host.soon(this.run);
   };
 
-  /** Works in a shard until `endMs`, or until another thread wants its latch. Returns true if there is more to do. */
-  private step(shard: number, endMs: number): boolean {
+  /**
+   * Works in a shard until `endMs`, or until another thread wants its latch. A closed latch is left to the thread that
+   * has closed it: that one does not register, and linkers that took turns would never let it in.
+   */
+  private step(shard: number, endMs: number): 'more' | 'done' | 'refused' {
     const { access, executor, host, start } = this.worker;
     const latch = access.latches[shard];
-    let linker = this.linkers.get(shard);
-    if (!latch.shareSpin(SPIN_MICROS)) return linker !== undefined && linker.backlog > 0;
+    if (latch.isClosed || !latch.shareSpin(SPIN_MICROS)) return 'refused';
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
+    let linker = this.linkers.get(shard);
     if (linker === undefined) this.linkers.set(shard, (linker = new GraphLinker(new VectorRows(this.arenas[shard]))));
-    const pace = new Pace(SLICE_MS.max * 1000, () => latch.isSought() || host.clock.uptimeMs() >= endMs);
-    const hasMore = !isLoading && linker.step(pace, start.worker < access.owners.inService);
+    const mustEnd = (): boolean => latch.isSought() || latch.isClosed || host.clock.uptimeMs() >= endMs;
+    const beginsMore = start.worker < access.owners.inService;
+    const hasMore = !isLoading && linker.step(new Pace(SLICE_MS.max * 1000, mustEnd), beginsMore);
     latch.release();
-    return hasMore;
+    return hasMore ? 'more' : 'done';
   }
 }

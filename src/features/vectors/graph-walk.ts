@@ -1,4 +1,5 @@
 /** Finds the rows of a graph that are nearest to the one in SLOT.origin, layer by layer and in steps. */
+import { afterEachServer } from '../../env/module-state.ts';
 import { GROUP_ROWS, MAX_LINKS, rowOfLink } from './graph-layout.ts';
 import { SLOT } from './kernel.ts';
 import type { OpenGraph } from './open-graph.ts';
@@ -76,6 +77,7 @@ class Heap {
  */
 let marks = new Int32Array(0);
 let marker: GraphWalk | null = null;
+afterEachServer(() => ([marks, marker] = [new Int32Array(0), null]));
 /** The new rows of one list. */
 const fresh = {
   links: new Int32Array(2 * MAX_LINKS),

@@ -108,7 +108,7 @@ export class RowGraphs {
   /** Frees up to `budget` groups of a graph that is no longer used. Returns false when all of it is freed. */
   releaseStep(graph: number, budget: number): boolean {
     const directory = this.word(graph, GRAPH.directory);
-    if (this.word(graph, GRAPH.table) !== 0) this.unlist(graph);
+    this.unlist(graph);
     let groups = this.word(graph, GRAPH.groups);
     for (; groups > 0 && budget > 0; budget--) {
       const block = this.word(directory, --groups * GROUP_WORDS + GROUP.block);
@@ -138,7 +138,9 @@ export class RowGraphs {
     });
   }
 
-  private unlist(graph: number): void {
+  /** Hides a graph that is no longer used from the threads that link. It may be repeated. */
+  unlist(graph: number): void {
+    if (this.word(graph, GRAPH.table) === 0) return;
     const [next, previous] = [this.word(graph, GRAPH.next), this.word(graph, GRAPH.previous)];
     if (next !== 0) this.setWord(next, GRAPH.previous, previous);
     if (previous !== 0) this.setWord(previous, GRAPH.next, next);

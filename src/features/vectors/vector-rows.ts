@@ -196,6 +196,11 @@ export class VectorRows {
     return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes + (graph && this.graphs.bytes(graph));
   }
 
+  /** Ends the work on the graph of a table that is no longer used. Its owner may have much to free before it. */
+  stopLinking(root: number): void {
+    if (this.word(root, ROOT.graph) !== 0) this.graphs.unlist(this.word(root, ROOT.graph));
+  }
+
   /**
    * Frees up to `budget` blocks of a table that is no longer used. Returns true if there are more. The last call frees
    * the root.

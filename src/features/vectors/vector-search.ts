@@ -9,6 +9,7 @@
  * too few results. The pending rows come first, because one that is linked meanwhile is then in the graph.
  */
 import type { Budget } from '../../engine/api/budget.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import type { Metric } from './distances.ts';
 import { GRAPH, GROUP_ROWS, GROUP_SHIFT, MIN_GRAPH_ROWS, rowOfLink } from './graph-layout.ts';
 import { BYTES_PER_MET_ROW, GraphWalk, type Neighbours, passingWidth } from './graph-walk.ts';
@@ -52,6 +53,7 @@ export interface SearchOptions {
 }
 
 let spareWalk: GraphWalk | null = null;
+afterEachServer(() => (spareWalk = null));
 
 /**
  * One query. It searches one table after the other, each in steps between which the table may change, and visits no row
@@ -170,8 +172,11 @@ export class VectorSearch implements ScanVisitor {
     let near: Neighbours = { links: [], distances: [] };
     let layer = space.isMeasurable(SLOT.origin) ? graph.topLayer() : -1;
     let isEnough = false;
+    let heldBytes = 0;
     for (let isNewLayer = true; layer >= 0 && !isEnough && pays(graph, width); ) {
-      if (layer === 0) this.hold(Math.min(width * graph.links, graph.linked) * BYTES_PER_MET_ROW);
+      const growth = Math.max(0, Math.min(width * graph.links, graph.linked) * BYTES_PER_MET_ROW - heldBytes);
+      this.options.budget.hold(growth);
+      heldBytes += growth;
       if (isNewLayer) walk.enter(layer, passingWidth(layer, width), near);
       else walk.widen(width);
       for (; !walk.advance(this.pace); graph = open()) yield;
@@ -186,6 +191,7 @@ export class VectorSearch implements ScanVisitor {
       }
     }
     walk.clear();
+    this.options.budget.release(heldBytes);
     if (walk.capacity <= MAX_SPARE_CAPACITY) spareWalk = walk;
     return isEnough;
   }

@@ -82,6 +82,10 @@ async function runAllCommands(client: Redis): Promise<void> {
     await Promise.allSettled(lines.flat().map(call));
   }
   for (const line of OTHER_COMMANDS) await call(line.split(' '));
+  const vector = (): Words => ['VALUES', '8', ...Array.from({ length: 8 }, () => `${Math.random()}`)];
+  await Promise.all(Array.from({ length: 1100 }, (_, i) => call(['VADD', 'graph', ...vector(), `${i}`, 'EF', '16'])));
+  await waitUntil('the graph', async () => ((await client.call('VINFO', 'graph')) as unknown[]).at(-1) === 0);
+  await call(['VSIM', 'graph', ...vector(), 'EF', '16']);
 }
 
 /** Returns all that a program can get from a server. */

@@ -141,6 +141,18 @@ test('with the option, clients in the thread have their replies before the event
   expect(await Promise.race([work(), new Promise(setImmediate)])).toEqual([1, 2, 3]);
 });
 
+test('with the option, the event loop turns while a graph of vectors is built', async () => {
+  await using server = await createServer({ clock: 'fake-timers' });
+  for (let i = 0; i < 1500; i++)
+    server.db.vadd('v', `${i}`, { values: Array.from({ length: 8 }, Math.random), ef: 16 });
+  const backlogs = new Set<unknown>();
+  while (!backlogs.has(0)) {
+    await new Promise(setImmediate);
+    backlogs.add((server.db.call('VINFO', 'v') as Record<string, unknown>)['hnsw-backlog']);
+  }
+  expect(backlogs.size).toBeGreaterThan(5);
+});
+
 test('a stand-in for the class Date changes neither the log nor the dates of queries', async () => {
   const lines: string[] = [];
   await using server = await createServer({ 'enable-debug-command': 'yes', log: (line) => lines.push(line) });

@@ -141,10 +141,13 @@ export class PartTools extends Blocks {
       return false;
     };
     const treeStep = (root: number): boolean => this.tree.releaseStep(root, budget);
+    const fieldsEnd = PART.fields + 2 * this.word(part, PART.fieldCount);
+    for (let at = PART.fields + 1; at < fieldsEnd; at += 2)
+      if (this.word(part, at) !== 0) this.rows.stopLinking(this.word(part, at));
     if (isLeft(PART.keys, (root) => this.table.releaseStep(root, budget, (doc) => this.docs.release(doc)))) return true;
     if (isLeft(PART.dictionary, (root) => this.dictionary.releaseStep(root, budget))) return true;
     if (isLeft(PART.expiries, treeStep)) return true;
-    for (let at = PART.fields; at < PART.fields + 2 * this.word(part, PART.fieldCount); at += 2)
+    for (let at = PART.fields; at < fieldsEnd; at += 2)
       if (isLeft(at, treeStep) || isLeft(at + 1, (root) => this.rows.releaseStep(root, budget))) return true;
     for (const at of [PART.slots, PART.draft]) if (this.word(part, at) !== 0) this.arena.release(this.word(part, at));
     this.arena.release(part);

@@ -29,8 +29,9 @@ export interface VectorQuery {
   readonly vector: Float64Array;
   /** The name of the distance in replies, or null. */
   distanceName: string | null;
-  /** What the query says in place of EF_RUNTIME and EPSILON of the field, and whether it wants a scan. */
+  /** What the query says for EF_RUNTIME, BATCH_SIZE and EPSILON, and whether it wants a scan. */
   effort?: number;
+  batchSize?: number;
   margin?: number;
   isExact?: boolean;
 }

@@ -4,7 +4,7 @@ import { SearchError, shown } from '../search-error.ts';
 import { numberOf } from '../words.ts';
 import type { VectorQuery } from './syntax.ts';
 
-/** Applies an option, whose name is in lower case. Returns false if it is none of these. Throws SearchError. */
+/** Applies an option, whose name is in lower case. Returns false if the query has no such one. Throws SearchError. */
 export function tuneSearch(query: VectorQuery, name: string, value: string): boolean {
   const check = (isValid: boolean): void => {
     if (!isValid)
@@ -15,9 +15,8 @@ export function tuneSearch(query: VectorQuery, name: string, value: string): boo
   const number = numberOf(value);
   if (name === 'ef_runtime' || name === 'batch_size') {
     check(Number.isInteger(number) && number > 0);
-    // Both say how many candidates the graph is asked for at first.
-    query.effort = Math.max(query.effort ?? 0, number);
-  } else if (name === 'epsilon') {
+    query[name === 'ef_runtime' ? 'effort' : 'batchSize'] = number;
+  } else if (name === 'epsilon' && 'radius' in query) {
     check(number > 0);
     query.margin = number;
   } else if (name === 'hybrid_policy') {
@@ -27,8 +26,8 @@ export function tuneSearch(query: VectorQuery, name: string, value: string): boo
   return true;
 }
 
-/** Returns the effort of a VectorSearch. */
-export function effortOf({ field, effort, isExact }: VectorQuery): number {
+/** Returns the effort of a VectorSearch. EF_RUNTIME and BATCH_SIZE both say how wide it begins. */
+export function effortOf({ field, effort, batchSize = 0, isExact }: VectorQuery): number {
   const { graph } = field.vector!;
-  return graph === null || isExact === true ? EXACT : (effort ?? graph.searchEffort);
+  return graph === null || isExact === true ? EXACT : Math.max(effort ?? graph.searchEffort, batchSize);
 }

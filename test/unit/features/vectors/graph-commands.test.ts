@@ -100,6 +100,13 @@ describe('a vector set', () => {
     expect(usedBytes()).toBe(0);
   });
 
+  test('is no longer linked once the freeing of it has begun', () => {
+    const { server, ks } = filled();
+    server.call('UNLINK', 'v');
+    expect(ks.freeDropped(10)).toBe(true);
+    expect(ks.arena.anchor).toBe(0);
+  });
+
   test('is as it was after an undo', () => {
     const { server, ks, add, hits, usedBytes } = filled(2000);
     linkAll(ks.arena);
@@ -205,6 +212,7 @@ describe('an index', () => {
     const wide = recall('i', '*=>[KNN 10 @v $b EF_RUNTIME 80]');
     expect(wide).toBeGreaterThan(Math.max(0.85, recall('i', KNN) + 0.1));
     expect(recall('i', `${KNN}=>{$EF_RUNTIME: 80}`)).toBe(wide);
+    expect(recall('i', '*=>[KNN 10 @v $b BATCH_SIZE 1]')).toBe(recall('i', KNN));
     create('wide', 'HNSW', 'M 6 EF_CONSTRUCTION 50 EF_RUNTIME 80');
     settle();
     expect(recall('wide', KNN)).toBeCloseTo(wide, 1);

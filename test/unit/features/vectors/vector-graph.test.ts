@@ -275,13 +275,16 @@ describe('changes', () => {
   });
 
   test('a search that meets a restart of the graph scans', () => {
-    const table = new Table('L2');
+    const table = new Table('L2', () => Float64Array.from({ length: 32 }, random), COUNT, { links: 4, effort: 8 });
     linkAll(arena);
     const query = table.next();
     const between = (): void => {
+      if (table.vectors.size < COUNT) return;
       for (let row = 0; row < 0.6 * COUNT; row++) table.delete(row);
+      linkAll(arena);
     };
-    expect(table.search(query, { between })).toEqual(table.truth(query));
+    expect(table.search(query, { between, effort: 16 })).toEqual(table.truth(query));
+    expect(table.search(query, { effort: 16 })).not.toEqual(table.truth(query));
   });
 
   test('linkers, searches and writes can take turns anywhere, in several graphs', () => {

@@ -119,6 +119,7 @@ export const NUMBERS: Section = {
     ['*=>[KNN 1 @v $v EF_RUNTIME 20]', '1', '1', 'for [a graph](search.md#graphs); `FLAT` is exact without it'],
     ['shoe=>[KNN 1 @v $v HYBRID_POLICY BATCHES BATCH_SIZE 20]', '1', '1', 'the same'],
     ['shoe=>[KNN 1 @v $v]=>{$HYBRID_POLICY: ADHOC_BF}', '1', '1', 'exact also with a graph'],
+    ['*=>[KNN 1 @v $v EPSILON 0.5]', SYNTAX, SYNTAX, 'only a range has it'],
     ['*=>[KNN 1 @v $v EF_RUNTIME 0]', /Invalid value/, /Invalid value/, ''],
     ['*=>[KNN 1 @v $v]=>{$SHARD_K_RATIO: 0.5}', UNSUPPORTED, UNSUPPORTED, ''],
     ['*=>[KNN 1 @v $v]=>{$weight: 2}', UNSUPPORTED, UNSUPPORTED, ''],
