@@ -224,8 +224,9 @@ export class GraphLinker {
   }
 
   /**
-   * Returns up to `count` neighbours of the row `own`, the nearest first. One that is nearer to a chosen one than to
-   * that row is left out, because a walk gets there anyway. So the links point in all directions.
+   * Returns up to `count` neighbours of the row `own`. One that is nearer to a chosen one than to that row comes last,
+   * because a walk gets there anyway. So the links point in all directions. It is not left out: the centre of a cluster
+   * is near to all its rows, and its few lists cannot lead back to all of them.
    */
   private *choose({ links, distances }: Neighbours, count: number, own: number): Work<number[]> {
     const { space } = this;
@@ -239,6 +240,8 @@ export class GraphLinker {
       kept = kept.filter((link) => this.graph.isCurrent(link));
       for (const [slot, link] of kept.entries()) this.load(SLOT.kept + slot, link);
     }
+    for (let i = 0; i < links.length && kept.length < count; i++)
+      if (rowOfLink(links[i]) !== rowOfLink(own) && !kept.includes(links[i])) kept.push(links[i]);
     return kept;
   }
 

@@ -173,6 +173,18 @@ describe('a graph', () => {
     },
   );
 
+  test('reaches the rows at the edge of a cluster whose centre is near to all', () => {
+    const random = randomNumbers(3);
+    const [centre, ...topics] = Array.from({ length: 1001 }, () => Float64Array.from({ length: 256 }, random));
+    const next = (): Float64Array => {
+      const [topic, share] = [topics[Math.floor((random() + 1) * 500)], Math.abs(random())];
+      return centre.map((number, i) => number + share * topic[i] + random() / 2);
+    };
+    new Table('COSINE', next, 1200, { links: 16, effort: 100 });
+    linkAll(arena);
+    expect(checkGraphs(arena)[0].reached).toBeGreaterThan(0.98);
+  });
+
   test('gets better with M and with both efforts', () => {
     const recalls = [
       { links: 4, effort: 4 },
