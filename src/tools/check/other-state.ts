@@ -6,9 +6,11 @@
  * Settings and cached scripts are not listed: the former belong to one server, and clients send the latter again.
  * `skein migrate` has notes on both. All texts are byte strings.
  */
+import { quoteWord } from '../../config/settings-words.ts';
 import type { ScriptStore } from '../../engine/scripting/script-store.ts';
 import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { catalogOf } from '../../features/search/definitions/catalog.ts';
+import { usableDefinition } from '../../features/search/definitions/schema.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
 import { describeIndexes } from './described-indexes.ts';
@@ -37,6 +39,8 @@ export interface Items {
   readonly commands: ReadonlyMap<string, readonly Words[]>;
   /** False if the server tells only the names. */
   readonly isExact: boolean;
+  /** The items that it only keeps, and that no command creates. They are not among `commands`. */
+  readonly problems?: readonly string[];
 }
 
 /** The items of another server, as far as Skein can create them. */
@@ -112,8 +116,15 @@ const INDEXES: StateKind = {
   async read(server) {
     const exact = server.isSkein ? await server.tryAsk('FT._LIST', 'WITHCODE') : null;
     if (exact !== null) {
-      const indexes = exact.items.map(({ items }) => items.map(textsOf));
-      return { commands: new Map(indexes.map((commands) => [commands[0][1], commands])), isExact: true };
+      const all = exact.items.map(({ items }) => items.map(textsOf));
+      const { usable = [], kept = [] } = Object.groupBy(all, ([words]) =>
+        usableDefinition(words) ? 'usable' : 'kept',
+      );
+      return {
+        commands: new Map(usable.map((commands) => [commands[0][1], commands])),
+        isExact: true,
+        problems: kept.map(([words]) => `search index ${quoteWord(words[1])} (it has an option that Skein lacks)`),
+      };
     }
     const [reply] = await server.tryAll([['FT._LIST']]);
     const count = (await server.info('search')).get('search_number_of_indexes');

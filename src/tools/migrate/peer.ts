@@ -114,8 +114,8 @@ export class Peer {
   }
 
   /**
-   * Works like `tryAll`, also at a server that `isReadOnly`. That is lifted and restored in the same write, so it is
-   * restored even if this program is killed.
+   * Works like `tryAll`, also at a server that `isReadOnly`. That is lifted and restored in the same write, so only a
+   * kill in the middle of a long write leaves it lifted.
    */
   async tryWrites(commands: readonly Words[]): Promise<Reply[]> {
     if (!this.isReadOnly || commands.length === 0) return this.tryAll(commands);

@@ -60,7 +60,7 @@ export class ReplicaTransfer implements Transfer {
     const { isSkein } = this.values.source;
     if (!isSkein) await this.suspectVectorSets();
     await this.compareSuspects();
-    if (!isSkein) await this.copyModuleValues();
+    if (!isSkein && this.suspects.length > 0) await this.copyModuleValues();
     refuseDifferences(this.suspects);
     await copyState(this.values, true);
     await compareState(this.values);
@@ -85,6 +85,11 @@ export class ReplicaTransfer implements Transfer {
    */
   private async copyModuleValues(): Promise<void> {
     const { values } = this;
+    // A replica passes on only what its master sends.
+    if (Number((await values.target.info('replication')).get('connected_slaves')) > 0)
+      throw new MigrateError(
+        `The target differs from the source in ${differenceText(this.suspects)}, and its replicas would miss a new copy. Use --method scan.`,
+      );
     for (const batch of this.suspects)
       for (const part of await values.split(batch))
         await values.copy(part, (value) => value !== null && formOf(value.payload) === RDB_TYPE.moduleValue);

@@ -39,9 +39,10 @@ export async function surveyState({ source, target, omissions, aliases }: Ends):
     const [from, to] = await Promise.all([kind.read(source), kind.read(target)]);
     const { removal } = kind;
     if (from === null) omissions.recordHidden(kind, 'source');
-    else if (removal && from.isExact && to?.isExact)
+    else if (removal && from.isExact && to?.isExact) {
+      omissions.recordProblems(kind, from.problems ?? []);
       moving.push({ kind, removal, wanted: from.commands, present: to.commands, isDescribed: false });
-    else if (removal && kind.describe && !source.isSkein && to?.isExact) {
+    } else if (removal && kind.describe && !source.isSkein && to?.isExact) {
       const { commands, problems } = await kind.describe(source, [...from.commands.keys()], to.commands, aliases);
       omissions.recordProblems(kind, problems);
       // The operator may have given the target a substitute for an item that cannot move.

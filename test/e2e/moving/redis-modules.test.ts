@@ -118,6 +118,19 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
     await waitUntil('the index', async () => String(await atReplica.must('FT._LIST')) === 'shoes');
   });
 
+  test('a target with replicas is not handed a value that they would lack', async () => {
+    const options = { workers: 1, replicaof: ['127.0.0.1', own.port] };
+    const replica = await servers.start({ command: SKEIN, options });
+    onTestFinished(async () => void (await replica.kill()));
+    const add = (last: number) => atRedis.must('VADD', 'v', 'VALUES', 2, 1, last, 'a');
+    await add(1);
+    const port = await relayTo(redis, 'PAUSE\r\n$5\r\n10000', async () => {
+      await infoBecomes(await replica.connect(), 'master_link_status', 'up');
+      await add(-3);
+    });
+    expect(await handOver(port)).toEqual({ code: 1, text: expect.stringContaining('Use --method scan') });
+  });
+
   test('an index that Skein cannot create, and aliases that nobody has named, are obstacles', async () => {
     const port = await withIndexes(redis, { shoes: SHOES, areas: AREAS });
     expect(await handOver(port)).toEqual({

@@ -7,6 +7,7 @@ import { joined } from '../../support/module-payloads.ts';
 import { frame, type RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { skein, urlOf } from '../moving/moved-data.ts';
 import { infoBecomes, infoField } from './scripted-master.ts';
 import { ScriptedReplicas } from './scripted-replicas.ts';
 
@@ -100,6 +101,9 @@ test('an index with an option that Skein lacks is kept, and its queries say why 
     await expect(client.must('FT.SEARCH', 'people', '*')).rejects.toThrow(/cannot use the definition.*PHONETIC/);
   }
   await client.must('REPLICAOF', 'NO', 'ONE');
+  const target = await servers.start({ command: SKEIN, options: { workers: 1 } });
+  const { code, text } = await skein('migrate', '--from', urlOf(replica), '--to', urlOf(target), '--check');
+  expect([code, text]).toEqual([1, expect.stringMatching(/Obstacles.*search\s+index\s+"areas"/s)]);
   expect(await client.pipeline(commandsOf('GET last', 'FT.DROPINDEX lands', 'FT._LIST'))).toEqual([
     '1',
     'OK',
@@ -124,11 +128,15 @@ test('a promoted replica passes on the last records of Redis with their meaning'
   const [ahead, behind] = [await replicas.start(), await replicas.start()];
   await ahead.link.apply(...JSON_RECORDS);
   await ahead.client.must('REPLICAOF', 'NO', 'ONE');
+  await ahead.client.must('FT.CREATE', 'i', 'SCHEMA', 'new', 'TAG');
   await ahead.client.must('SET', 'last', 1);
+  await behind.client.must('CONFIG', 'SET', 'replica-read-only', 'no');
+  await behind.client.must('FT.CREATE', 'i', 'SCHEMA', 'old', 'TEXT');
   await behind.client.must('REPLICAOF', '127.0.0.1', ahead.replica.port);
   await waitUntil('the last write', async () => (await behind.client.call('GET', 'last')) === '1');
   expect(await infoField(ahead.client, 'sync_full')).toBe('0');
   expect(await documents(behind.client)).toEqual(documentsWith(null));
+  expect(await behind.client.must('FT._LIST', 'WITHCODE')).toEqual([commandsOf('FT.CREATE i SCHEMA new TAG')]);
 });
 
 /** Returns an RDB file of Redis 8.8 whose key `saved` has the document {"v":[0.1]}, in CBOR with a typed array. */

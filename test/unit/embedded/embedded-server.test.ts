@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { settingsOf } from '../../../src/embedded/server-options.ts';
+import { frame } from '../../support/resp-client.ts';
 
 const clients: Redis[] = [];
 const servers: SkeinServer[] = [];
@@ -263,6 +264,18 @@ describe('helpers for application tests', () => {
       expect(one.db.ftList()).toEqual(['all', 'später']);
       for (const index of ['alias', 'später']) expect(one.db.ftSearch(index, 'word').total).toBe(1);
     }
+  });
+
+  test('a snapshot restores an index of Redis that cannot be used, which no call can create', async () => {
+    const dir = mkdtempSync(join(tmpdir(), 'skein-embedded-'));
+    directories.push(dir);
+    const creation = ['FT.CREATE', 'areas', 'SCHEMA', 'a', 'GEOSHAPE'] as const;
+    writeFileSync(join(dir, 'appendonly.aof'), Buffer.concat([frame([...creation]), frame(['SET', 'k', 'v'])]));
+    const snapshot = await (await start({ dir })).snapshot();
+    const server = await start();
+    expect(() => server.db.call(...creation)).toThrow(/GEOSHAPE/);
+    await server.restore(snapshot);
+    expect([server.db.get('k'), server.db.ftList()]).toEqual(['v', ['areas']]);
   });
 
   test('a restore aborts transactions that watch a key', async () => {

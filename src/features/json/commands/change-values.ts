@@ -3,6 +3,7 @@
  * last one.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
@@ -129,9 +130,11 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
     change.plan.replace(value, plainText(formatNumber(result)));
     return result;
   });
-  change.commit(event);
   // A replay of the command would not know who wrote it.
-  if (hasOverflown && ctx.redisVersion > 0) ctx.effectValue(1);
+  const recordsValue = hasOverflown && ctx.redisVersion > 0;
+  if (recordsValue && !reservePayloadRecord(ctx, ctx.ks, 2 * results.length, change.documentBytes, reply)) return;
+  change.commit(event);
+  if (recordsValue) ctx.effectValue(1);
   if (reply.resp === 3)
     return replyResults(reply, { ...path, isLegacy: false }, results, (one) => replyNumber(reply, one));
   const texts = results.map((result) => (result === null ? 'null' : formatNumber(result)));

@@ -122,6 +122,11 @@ export class DocumentChange {
     this.plan = new ChangePlan(ks, ks.structure(entry));
   }
 
+  /** The length of the document's text before the change. */
+  get documentBytes(): number {
+    return this.root.place.docs.documentBytes(this.ctx.ks.structure(this.entry));
+  }
+
   /**
    * Calls `change` for each match that is suitable, and returns its results, with null for the other matches. A legacy
    * path must have a suitable match; `alternative` ends the error otherwise.

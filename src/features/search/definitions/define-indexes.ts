@@ -90,10 +90,11 @@ export const ftCreate = changing((ctx, catalog, [, ...rest]) => {
   if (ctx.db !== 0) throw new SearchError('Cannot create index on db != 0');
   const words = ['FT.CREATE', ...rest];
   checkSize(ctx, words[1], words);
-  if (!ctx.replaysRecords && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
+  if (!ctx.isRecord && catalog.find(words[1]) !== undefined) throw new SearchError('Index already exists');
   const memory = ctx.spaces[CURSOR_SHARD].index;
   if (memory !== null) freeEndedCursors(memory, catalog);
-  if (ctx.isRecord) {
+  // The server's own commands restore a snapshot, which may have a definition that came as a record.
+  if (ctx.isRecord || (ctx.session === null && usableDefinition(words) === null)) {
     catalog.put(words, []);
     return words;
   }

@@ -35,7 +35,8 @@ export function ownWords(ctx: CommandContext, catalog: Catalog, words: string[])
   const isAlias = catalog.ownerOf(words[1]) !== undefined;
   switch (recorded ?? (ctx.redisVersion > 0 ? name : '')) {
     case 'ft.create':
-      return has(words[1]) ? null : words;
+      // A plain one may come from a promoted Skein, whose stream still has the version of Redis.
+      return recorded !== undefined && has(words[1]) ? null : words;
     case 'ft.alter':
       return alteration(catalog, words);
     case 'ft.dropindex':

@@ -12,7 +12,7 @@ import { type AskedServer, OTHER_STATE } from '../../../../src/tools/check/other
  */
 const ELSEWHERE = {
   'they change keys': 'flushdb flushall swapdb trimslots',
-  'they change settings, which belong to one server': 'config',
+  'they change settings, which belong to one server': 'config ft.config',
   'they concern the place of a server among others': 'replicaof slaveof failover psync sync replconf sentinel cluster',
   'a restart ends what they change': 'publish client monitor slowlog commandlog hotkeys latency acl|log debug',
   'they only read or save':
