@@ -8,7 +8,7 @@ import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import type { IndexDefinition } from '../definitions/schema.ts';
 import { KEY_FIELD } from '../query/load-fields.ts';
 import type { QueryOptions } from '../query/query-options.ts';
-import { SearchError, shown } from '../search-error.ts';
+import { notSupported, SearchError, shown } from '../search-error.ts';
 import { Words } from '../words.ts';
 import { parseExpression } from './expression.ts';
 import { reducerFor } from './reducers.ts';
@@ -148,6 +148,8 @@ export interface PlanParts {
   readonly index: IndexDefinition;
   /** The properties that each hit of the query has: its distances. */
   readonly given: readonly string[];
+  /** The properties that Redis would give, too. They are refused, because they would be read as absent fields. */
+  readonly lacking?: readonly string[];
   readonly budget: Budget;
   parameter(name: string): string;
   random32(): number;
@@ -158,8 +160,14 @@ export function* planStages(request: AggregateRequest, parts: PlanParts): Steps<
   const { index, budget, parameter, random32 } = parts;
   let known = new Set([...parts.given, ...request.loads.keys(), ...(request.addsScores ? [SCORE_PROPERTY] : [])]);
   let isGrouped = false;
+  const refuseLacking = (name: string): void => {
+    if (parts.lacking?.includes(name) && !parts.given.includes(name) && index.field(name) === undefined)
+      throw notSupported(`@${name}`);
+  };
+  for (const source of request.loads.values()) refuseLacking(source);
   const use = (name: string): string => {
     if (known.has(name)) return name;
+    refuseLacking(name);
     if (!isGrouped && (name === KEY_FIELD || index.field(name) !== undefined)) {
       request.loads.set(name, name);
       if (index.field(name)?.isNormalized === true && !request.loadsAll) request.normalized.add(name);

@@ -271,5 +271,6 @@ export function lowerCase(text: string): string {
   if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
   const bytes = Buffer.from(text, 'latin1');
   if (!isUtf8(bytes)) return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-  return Buffer.from(bytes.toString().toLowerCase()).toString('latin1');
+  // A sigma gets its final form at the end of a text, so a prefix in lower case would not begin its word.
+  return Buffer.from(bytes.toString().toLowerCase().replaceAll('ς', 'σ')).toString('latin1');
 }

@@ -14,6 +14,7 @@ import { SearchError, shown } from '../search-error.ts';
 import { HybridRequest } from './hybrid-request.ts';
 
 const DEFAULT_ROWS = 10;
+const LACKING = ['__combined_score', 'vector_distance'];
 const MERGED_BYTES = 160;
 const WORK_PER_HIT = 256;
 
@@ -39,7 +40,14 @@ export function* ftHybrid(call: SearchCall): Steps {
     return value;
   };
   const given = [SCORE_PROPERTY, ...Object.values(request.names)];
-  const stages = yield* planStages(aggregation, { index, given, budget, parameter, random32: call.ctx.random32 });
+  const stages = yield* planStages(aggregation, {
+    index,
+    given,
+    lacking: LACKING,
+    budget,
+    parameter,
+    random32: call.ctx.random32,
+  });
   const fields = [...loads]
     .filter(([, source]) => !given.includes(source))
     .map(([name, source]) => fieldToLoad(call, source, name));

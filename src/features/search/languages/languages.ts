@@ -53,12 +53,16 @@ export class Language {
 }
 
 export const ENGLISH = new Language('english', englishStem);
+const loaded = new Map([[ENGLISH.name, ENGLISH]]);
 
 /** Takes the name of a language, and loads its stemmer. Throws SearchError if there is none. */
 export function takeLanguage(words: Words): Language {
   const name = words.next('LANGUAGE').slice(0, 100).toLowerCase();
-  if (name === ENGLISH.name) return ENGLISH;
+  const known = loaded.get(name);
+  if (known !== undefined) return known;
   const module = STEMMER_MODULES.get(name);
   if (module === undefined) throw notSupported(`the language '${name}'`);
-  return new Language(name, loadStemmer(module).stemmer);
+  const language = new Language(name, loadStemmer(module).stemmer);
+  loaded.set(name, language);
+  return language;
 }

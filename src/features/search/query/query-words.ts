@@ -10,6 +10,7 @@ import type { Node, PatternNode, WordNode } from './syntax.ts';
 
 const MAX_WEIGHT = 1e100;
 const MAX_REMEMBERED_WORDS = 4096;
+const MAX_REMEMBERED_BYTES = 96;
 const WORK = { stem: 256, word: 4, pattern: 64, patternByte: 8 } as const;
 
 export interface QueryWord {
@@ -50,7 +51,8 @@ export class WordFinder {
     if (found === undefined) {
       if (known.size >= MAX_REMEMBERED_WORDS) known.clear();
       found = this.compare(word, hasStems ? this.language.documentStem(word) : null);
-      known.set(word, found);
+      // The word is a slice, which would keep the whole text of its document alive.
+      if (word.length <= MAX_REMEMBERED_BYTES) known.set(Buffer.from(word, 'latin1').toString('latin1'), found);
     }
     this.budget.spend((1 + found.length) * WORK.word);
     return found;

@@ -48,7 +48,7 @@ export class CompletionSearch {
   private readonly lower: string;
   private readonly best: BestItems<Candidate>;
   /** The result of `run`. */
-  private readonly names: string[] = [];
+  private readonly candidates: Candidate[] = [];
   private root = 0;
   /** The entry of the prefix itself, or 0. */
   private exact = 0;
@@ -69,7 +69,7 @@ export class CompletionSearch {
     const steps = this.scanAll();
     while (this.open(lookUp())) {
       if (steps.next().done === true) {
-        while (this.best.size > 0) this.names.push(this.best.takeLast().name);
+        while (this.best.size > 0) this.candidates.push(this.best.takeLast());
         return true;
       }
       yield shard;
@@ -79,15 +79,17 @@ export class CompletionSearch {
 
   /**
    * Returns what `run` has found as the dictionary has it now: the best first, and equal ones in the order of their
-   * texts. Returns null if one of them is gone, because then nobody knows the next best.
+   * texts. Returns null if one of them is gone or has fallen, because then nobody knows the next best.
    */
   completions(root: number): Completion[] | null {
     this.open(root);
     const found = new Map<number, Completion>();
-    for (const name of this.names) {
+    for (const { name, score: before } of this.candidates) {
       const entry = this.dictionaries.findName(root, name);
       if (entry === 0) return null;
-      found.set(entry, { name, entry, score: this.scoreOf(entry, name.startsWith(this.lower)) });
+      const score = this.scoreOf(entry, name.startsWith(this.lower));
+      if (score < before) return null;
+      found.set(entry, { name, entry, score });
     }
     return [...found.values()].sort(bestFirst);
   }

@@ -74,6 +74,12 @@ test('payloads of DUMP are those of RediSearch', () => {
   expect(Buffer.from(server.run('DUMP', 'a'), 'latin1').toString('hex')).toContain(body);
 });
 
+test('a prefix may end with a capital sigma', () => {
+  const server = new SearchServer();
+  server.call('FT.SUGADD', 'a', Buffer.from('ΚΩΣΤΑΣ'), 1);
+  for (const prefix of ['ΚΩΣ', 'κωστας']) expect(server.call('FT.SUGGET', 'a', Buffer.from(prefix))).toHaveLength(1);
+});
+
 test('a dictionary counts for maxmemory', () => {
   const server = new SearchServer();
   for (let i = 0; i < 100; i++) server.call('FT.SUGADD', 'a', i, 1, 'PAYLOAD', 'x'.repeat(1000));
@@ -102,6 +108,7 @@ describe('in a large dictionary', () => {
     // The ranks of all that come later shift.
     ['FT.SUGDEL a a10005 ; FT.SUGADD a a39999 9', ['a39999', 'a10001', 'a20001', 'a30001']],
     ['FT.SUGADD a a10001 1.5', ['a20001', 'a30001', 'a10001', 'a10000']],
+    ['FT.SUGADD a a10001 0', ['a20001', 'a30001', 'a10000', 'a10002']],
     ['FT.SUGDEL a a10001', ['a20001', 'a30001', 'a10000', 'a10002']],
     ['FT.SUGADD other a0 1 ; RENAME other a', ['a0']],
     ['DEL a', []],

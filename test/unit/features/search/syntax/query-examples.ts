@@ -33,6 +33,12 @@ export const WORDS: Section = {
     ['-red blue', '1 3', 'none', 'in dialect 1, `-` applies to all words behind it'],
     ['shoe -(blue|äpfel)', '1', '1', ''],
     ['shoe ~blue', '1 2', '1 2', 'optional: it only raises the score'],
+    [
+      'shoe ~@city:{rome}',
+      '1 2',
+      '1 2',
+      'only words have a score, so here neither `~` nor a `$weight` changes the order',
+    ],
     ['"running shoes"', '1', '1', 'a phrase, without stems'],
     ['"shoes running"', 'none', 'none', ''],
     ["'shoes running'", '1', 'none', 'in dialect 1, single quotes are like spaces'],
