@@ -89,7 +89,9 @@ function introduction(settings: SettingsStore): Words[] {
   commands.push(['REPLCONF', 'listening-port', settings.number('replica-announce-port') || settings.number(ownPort)]);
   const ip = settings.text('replica-announce-ip');
   if (ip !== '') commands.push(['REPLCONF', 'ip-address', ip]);
-  commands.push(['REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'capa', 'skein', 'capa', 'dialect', 'capa', 'origin']);
+  // A master closes the connection without a reason if a client that lacks its password sends more than ten words.
+  commands.push(['REPLCONF', 'capa', 'eof', 'capa', 'psync2', 'capa', 'skein', 'capa', 'dialect']);
+  commands.push(['REPLCONF', 'capa', 'origin']);
   commands.push(['REPLCONF', 'version', VALKEY_VERSION]);
   return commands;
 }
