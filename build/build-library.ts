@@ -117,6 +117,11 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
         return "import { Tokenizer } from 'cborg'; export const loadCbor = () => ({ Tokenizer });";
       return id.endsWith('page-source.ts') ? pageLoader(page) : null;
     },
+    // It uses two globals while it is loaded, which Jest's jsdom does not have.
+    transform: (code, id) =>
+      /[\\/]cborg[\\/]/.test(id) && /new Text(En|De)coder/.test(code)
+        ? `import { TextDecoder, TextEncoder } from 'node:util';${code}`
+        : null,
   };
 }
 
