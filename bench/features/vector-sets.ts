@@ -75,7 +75,7 @@ class Contender {
   buildMs = 0;
   readonly getMs: number[] = [];
   bytes = 0;
-  /** By the index of the effort. */
+  /** Both lists have the order of EFFORTS. */
   recalls: number[] = [];
   speeds: { ms: number; perSecond: number }[] = [];
   replacedRecall = 0;

@@ -28,7 +28,7 @@ function copyWords(from: BigInt64Array, start: number, to: BigInt64Array, at: nu
   while (start < end) to[at++] = from[start++];
 }
 
-/** For one table. Each step begins with `open`, and finds the slots empty, because all work of a thread shares them. */
+/** Serves one table. Each step begins with `open`, and finds the slots empty, because all work shares them. */
 export class RowDistances {
   /** About the time of a load and a distance. */
   readonly nanos: number;
