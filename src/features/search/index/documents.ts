@@ -34,7 +34,7 @@ export interface DocumentParts {
   readonly terms: TermCounts | number;
   /** The number of fields in the schema. */
   readonly fields: number;
-  /** For each field with vectors: the field, their block, and their count. */
+  /** It has three words for each field with vectors: the field, their block, and their count. */
   readonly vectors: readonly number[];
 }
 

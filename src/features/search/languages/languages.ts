@@ -17,7 +17,7 @@ export const STEMMER_MODULES: ReadonlyMap<string, string> = new Map([
   ['hindi', 'indian'],
 ]);
 
-/** As in Redis, a shorter word of a document is its own stem. */
+/** Shorter words of documents are not stemmed, as in Redis. */
 const MIN_STEMMED_BYTES = 4;
 /** A longer word is one of no language, and the time of a stem stays bounded. */
 const MAX_STEMMED_BYTES = 96;

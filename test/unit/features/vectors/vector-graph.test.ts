@@ -34,7 +34,7 @@ afterEach(() => {
   expect([arena.liveBytes(), arena.anchor]).toEqual([0, 0]);
 });
 
-interface Wish {
+interface Request {
   readonly effort?: number;
   readonly count?: number;
   readonly radius?: number;
@@ -77,7 +77,7 @@ class Table {
     expect(rows.delete(this.root, row)).toBe(this.vectors.delete(row));
   }
 
-  search(query: Float64Array, { effort = 32, count = 10, radius, matches, between }: Wish = {}): number[] {
+  search(query: Float64Array, { effort = 32, count = 10, radius, matches, between }: Request = {}): number[] {
     const budget = budgetWith();
     const search = new VectorSearch(this.metric, query, { effort, budget });
     const best = new Nearest<{ distance: number; row: number }>(count, (a, b) => a.row - b.row, radius);
@@ -97,7 +97,7 @@ class Table {
     return Array.from({ length: best.size }, () => best.takeFarthest()!.row).reverse();
   }
 
-  truth(query: Float64Array, { count = 10, radius = Number.POSITIVE_INFINITY, matches }: Wish = {}): number[] {
+  truth(query: Float64Array, { count = 10, radius = Number.POSITIVE_INFINITY, matches }: Request = {}): number[] {
     return [...this.vectors]
       .map(([row, vector]) => ({ row, distance: distance(this.metric, query, vector) }))
       .filter((hit) => hit.distance <= radius && matches?.(hit.row) !== false)
@@ -106,16 +106,16 @@ class Table {
       .map(({ row }) => row);
   }
 
-  recall(wish: Wish = {}, queries = Array.from({ length: 40 }, this.next)): number {
+  recall(request: Request = {}, queries = Array.from({ length: 40 }, this.next)): number {
     return recallOf(
-      queries.map((query) => this.search(query, wish)),
-      queries.map((query) => this.truth(query, wish)),
+      queries.map((query) => this.search(query, request)),
+      queries.map((query) => this.truth(query, request)),
     );
   }
 
-  stepsOf(wish: Wish): number {
+  stepsOf(request: Request): number {
     this.steps = 0;
-    for (let i = 0; i < 10; i++) this.search(this.next(), wish);
+    for (let i = 0; i < 10; i++) this.search(this.next(), request);
     return this.steps;
   }
 }
@@ -220,11 +220,15 @@ describe('a graph', () => {
   test('gives counts, filters and ranges all their results, and narrow filters the exact ones', () => {
     const table = new Table('L2');
     linkAll(arena);
-    const wishes: Wish[] = [{ count: 60, effort: 1 }, { matches: (row) => row % 3 === 0 }, { count: COUNT, radius: 5 }];
-    for (const wish of wishes) expect(table.recall(wish)).toBeGreaterThan(0.95);
-    for (const wish of [{ count: COUNT }, { matches: (row: number) => row % 300 === 0 }, { matches: () => false }]) {
+    const requests: Request[] = [
+      { count: 60, effort: 1 },
+      { matches: (row) => row % 3 === 0 },
+      { count: COUNT, radius: 5 },
+    ];
+    for (const request of requests) expect(table.recall(request)).toBeGreaterThan(0.95);
+    for (const request of [{ count: COUNT }, { matches: (row: number) => row % 300 === 0 }, { matches: () => false }]) {
       const query = table.next();
-      expect(table.search(query, wish)).toEqual(table.truth(query, wish));
+      expect(table.search(query, request)).toEqual(table.truth(query, request));
     }
   });
 
@@ -271,17 +275,17 @@ describe('changes', () => {
     const table = new Table('L2');
     linkAll(arena);
     const queries = Array.from({ length: 100 }, table.next);
-    const wish = { effort: 16 };
-    const before = table.recall(wish, queries);
+    const request = { effort: 16 };
+    const before = table.recall(request, queries);
     for (let i = 1; i <= share * COUNT; i++) {
       const row = (i * 1777) % COUNT;
       if (isReplaced) table.put(row);
       else table.delete(row);
       if (i % pause === 0) linkAll(arena);
     }
-    expect(table.recall(wish, queries)).toBeGreaterThan(before - 0.1);
+    expect(table.recall(request, queries)).toBeGreaterThan(before - 0.1);
     linkAll(arena);
-    expect(table.recall(wish, queries)).toBeGreaterThan(before - 0.02);
+    expect(table.recall(request, queries)).toBeGreaterThan(before - 0.02);
     expect(checkGraphs(arena)[0].reached).toBeGreaterThan(0.995);
     expect(table.graph.get(GRAPH.restarts)).toBe(+(pause === COUNT && !isReplaced));
   });
