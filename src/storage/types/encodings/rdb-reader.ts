@@ -56,7 +56,10 @@ export class RdbReader {
     this.sBuf = buf;
   }
 
-  /** Checks that `bytes` more bytes exist at `pos`. A reader of files overrides this and reads them from the file. */
+  /**
+   * Checks that `bytes` more bytes exist at `pos`. A file reader overrides this method to refill `buf`, which discards
+   * the bytes before `pos`. So a saved `pos` or `buf` is invalid after any read.
+   */
   need(bytes: number): void {
     if (this.pos + bytes > this.end) throw new DamagedRdbError('unexpected end');
   }
@@ -129,32 +132,30 @@ export class RdbReader {
   /** Reads a string into `sBuf`, `sStart` and `sEnd`. */
   string(): void {
     const length = this.lengthOrForm();
-    if (!this.isSpecial) {
-      this.needPlain(length);
-      this.sBuf = this.buf;
-      this.sStart = this.pos;
-      this.sEnd = this.pos += length;
-      return;
-    }
-    if (length === PACKED) return this.packedString();
-    const bytes = 1 << length;
-    if (length > 2) throw new DamagedRdbError(`no form of string has the number ${length}`);
+    if (!this.isSpecial) this.plainString(length);
+    else if (length === PACKED) this.packedString(this.length(), this.length());
+    else this.integerString(length);
+  }
+
+  private plainString(length: number): void {
+    this.needPlain(length);
+    this.sBuf = this.buf;
+    this.sStart = this.pos;
+    this.sEnd = this.pos += length;
+  }
+
+  private integerString(form: number): void {
+    if (form > 2) throw new DamagedRdbError(`no form of string has the number ${form}`);
+    const bytes = 1 << form;
     this.need(bytes);
-    const value =
-      length === 0
-        ? this.buf.readInt8(this.pos)
-        : length === 1
-          ? this.buf.readInt16LE(this.pos)
-          : this.buf.readInt32LE(this.pos);
+    const value = this.buf.readIntLE(this.pos, bytes);
     this.pos += bytes;
     this.sBuf = this.number;
     this.sStart = 0;
     this.sEnd = writeInteger(this.number, 0, value);
   }
 
-  private packedString(): void {
-    const packed = this.length();
-    const length = this.length();
+  private packedString(packed: number, length: number): void {
     this.needPacked(packed, length);
     if (this.expanded.length < length) this.expanded = Buffer.allocUnsafeSlow(length);
     if (!lzfExpand(this.buf, this.pos, this.pos + packed, this.expanded, length))
@@ -182,15 +183,12 @@ export class RdbReader {
    * after each part.
    */
   *stringInParts(bufferFor: (bytes: number) => Buffer): Generator<void> {
-    const begin = this.pos;
     const form = this.lengthOrForm();
-    const isPacked = this.isSpecial && form === PACKED;
+    if (this.isSpecial && form !== PACKED) return this.integerString(form);
+    const isPacked = this.isSpecial;
     const stored = isPacked ? this.length() : form;
     const length = isPacked ? this.length() : form;
-    if (length <= PART_BYTES) {
-      this.pos = begin;
-      return this.string();
-    }
+    if (length <= PART_BYTES) return isPacked ? this.packedString(stored, length) : this.plainString(length);
     if (isPacked) this.needPacked(stored, length);
     else this.needPlain(length);
     const to = bufferFor(length);
