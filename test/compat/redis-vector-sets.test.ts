@@ -9,6 +9,7 @@ import type { Argument, RespClient } from '../support/resp-client.ts';
 import { referenceServer, SKEIN } from '../support/server-command.ts';
 import { ServerGroup, ServerProcess } from '../support/server-process.ts';
 import { waitUntil } from '../support/wait-until.ts';
+import { expectPayloadThroughSmallBuffers } from '../unit/storage/files/rdb/small-buffers.ts';
 
 const REDIS = referenceServer('redis-8.8');
 const ELEMENTS = 60;
@@ -71,6 +72,10 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'vector sets that Redis 8.8 has sa
     }
   });
   afterAll(() => servers.removeAll());
+
+  test('load from a file through small buffers', async () => {
+    for (const { key } of SETS) expectPayloadThroughSmallBuffers(await dump(key));
+  });
 
   test('are restored, and take further elements as there', async () => {
     for (const { key } of SETS) await ours.must('RESTORE', key, 0, await dump(key));

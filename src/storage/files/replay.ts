@@ -7,7 +7,6 @@ import { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
 import { DamageError } from './damage.ts';
 
-const READ_BYTES = 1024 * 1024;
 const HASH = 35;
 const STAR = 42;
 const LF = 10;
@@ -78,7 +77,7 @@ class FileReplay {
     this.path = path;
     this.size = end;
     this.base = this.reported = from;
-    this.buf = Buffer.alloc(Math.min(READ_BYTES, end));
+    this.buf = Buffer.alloc(Math.min(files.readAheadBytes, end));
     this.handler = handler;
     this.reader.maxBulkBytes = MAX_BULK_BYTES;
   }
@@ -113,10 +112,11 @@ class FileReplay {
     this.base += at;
     if (this.base === this.size) return false;
     if (this.base + needed > this.size) throw new TornRecordError(this.path, this.base, 'the last record is cut short');
-    const target = needed > this.buf.length ? Buffer.alloc(needed + READ_BYTES) : this.buf;
+    const capacity = needed + this.files.readAheadBytes;
+    const target = needed > this.buf.length ? Buffer.alloc(capacity) : this.buf;
     this.buf.copy(target, 0, at, this.filled);
     this.buf = target;
-    const want = Math.min(target.length, this.size - this.base) - left;
+    const want = Math.min(capacity, target.length, this.size - this.base) - left;
     this.filled = left + readFully(this.files, this.fd, target.subarray(left), want, this.base + left);
     if (this.filled < left + want)
       throw new DamageError(this.path, this.base, 'the file became shorter while it was read');

@@ -35,7 +35,7 @@ export function runFileTask(task: FileTask): Finding {
 }
 
 /** Reads a value like a start does, into temporary memory, and frees it. */
-function valueValidator(): ValueValidator {
+export function valueValidator(): ValueValidator {
   const capacity = poolCapacity(addressLimits(), 1);
   const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, ...capacity, hashKey: [1, 2] });
   const [space] = new ShardAccess(shared, THREAD, THREAD).spaces;

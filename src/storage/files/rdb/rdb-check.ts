@@ -5,19 +5,18 @@ import { Crc64 } from '../../types/encodings/crc64.ts';
 import { DamageError } from '../damage.ts';
 import { rdbSignature } from './rdb-input.ts';
 
-const PIECE_BYTES = 1024 * 1024;
 const SIGNATURE_BYTES = 9;
 const CHECKSUM_BYTES = 8;
 /** The first version with a checksum. */
 const CHECKSUM_SINCE = 5;
 const EOF = 255;
 
-/** Yields after each megabyte. Throws DamageError and system errors. Accepts a checksum of 0, which stands for none. */
+/** Yields after each buffer. Throws DamageError and system errors. Accepts a checksum of 0, which stands for none. */
 export function* checkRdbFile(files: Files, path: string): Generator<void, void, void> {
   const fd = files.open(path, OPEN.read);
   try {
     const size = files.size(fd);
-    const buf = Buffer.alloc(PIECE_BYTES);
+    const buf = Buffer.alloc(Math.max(files.readAheadBytes, SIGNATURE_BYTES));
     readFully(files, fd, buf, Math.min(SIGNATURE_BYTES, size), 0);
     const signature = rdbSignature(buf);
     const tail = signature !== null && signature.version >= CHECKSUM_SINCE ? CHECKSUM_BYTES : 0;
@@ -26,8 +25,8 @@ export function* checkRdbFile(files: Files, path: string): Generator<void, void,
     const crc = new Crc64();
     const end = size - tail;
     let last = 0;
-    for (let at = 0; at < end; at += PIECE_BYTES) {
-      const want = Math.min(PIECE_BYTES, end - at);
+    for (let at = 0; at < end; at += buf.length) {
+      const want = Math.min(buf.length, end - at);
       if (readFully(files, fd, buf, want, at) < want) throw new DamageError(path, at, 'unexpected end');
       crc.update(buf, 0, want);
       last = buf[want - 1];

@@ -2,7 +2,6 @@
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { RdbInput, SIGNATURE_BYTES, type SumShare } from './rdb-input.ts';
 
-const READ_BYTES = 1024 * 1024;
 const WHOLE: SumShare = { part: 0, of: 1 };
 
 /** An RdbInput that reads synchronously, and whose buffer grows for long strings. The caller must `close` it. */
@@ -13,7 +12,7 @@ export class RdbFileReader extends RdbInput {
 
   /** Opens the file and reads its signature. Throws DamageError and system errors. */
   constructor(files: Files, path: string, share: SumShare = WHOLE) {
-    super(path, Buffer.alloc(READ_BYTES), share);
+    super(path, Buffer.alloc(files.readAheadBytes), share);
     this.files = files;
     this.fd = files.open(path, OPEN.read);
     try {
@@ -37,12 +36,24 @@ export class RdbFileReader extends RdbInput {
     if (this.pos + bytes <= this.end) return;
     if (this.offset + bytes > this.size) throw this.damage('unexpected end');
     const isKept = this.beforeMove?.() ?? false;
-    if (!isKept && bytes <= this.buf.length) this.moveTo(this.buf);
-    else this.moveTo(Buffer.allocUnsafeSlow((bytes > READ_BYTES ? bytes : 0) + READ_BYTES));
+    const { readAheadBytes } = this.files;
+    const capacity = (bytes > readAheadBytes ? bytes : 0) + readAheadBytes;
+    this.moveTo(!isKept && bytes <= this.buf.length ? this.buf : Buffer.allocUnsafeSlow(capacity));
     const { buf, end, offset } = this;
-    const want = Math.min(buf.length, this.size - offset) - end;
+    const want = Math.min(capacity, buf.length, this.size - offset) - end;
     this.end += readFully(this.files, this.fd, buf.subarray(end), want, offset + end);
     if (this.end < bytes) throw this.damage('the file became shorter while it was read');
+  }
+
+  /** Skips without growing the buffer, because every loading thread skips the long values of all other threads. */
+  override skip(bytes: number): void {
+    if (bytes > this.bytesLeft) throw this.damage('unexpected end');
+    while (this.pos + bytes > this.end) {
+      bytes -= this.end - this.pos;
+      this.pos = this.end;
+      this.need(1);
+    }
+    this.pos += bytes;
   }
 }
 

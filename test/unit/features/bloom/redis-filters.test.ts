@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
 import { moduleId } from '../../../../src/storage/keyspace/rdb/rdb-unknown.ts';
 import { joined, longLength, sealed, TAIL_BYTES } from '../../../support/module-payloads.ts';
+import { expectPayloadThroughSmallBuffers } from '../../storage/files/rdb/small-buffers.ts';
 import { BloomServer, items, ones, restoreDamaged } from './bloom-server.ts';
 
 /** The type of a module's value, and the id of MBbloom-- in version 4. */
@@ -86,6 +87,11 @@ test('two layers have the bits that Redis 8.10 shows for them', () => {
   server.call('RESTORE f 0', sealed(bodyOf([first, { ...second, added: [] }])));
   expect(server.call('BF.MADD f', ...'abcdefghijkl')).toEqual([0, 0, 0, 0, 0, 1, 1, 1, 1, 1, 1, 1]);
   expect(server.dump('f').toString('hex')).toContain(bits.join(''));
+});
+
+test('filters load from a file through small buffers', () => {
+  expectPayloadThroughSmallBuffers(sealed(HEAD, REPORTED));
+  expectPayloadThroughSmallBuffers(sealed(bodyOf([DOCUMENTED, GROWN[0]])));
 });
 
 test('a real payload loads with its sizes', () => {

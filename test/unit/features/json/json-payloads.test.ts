@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PayloadBuild } from '../../../../src/storage/keyspace/rdb/payload-build.ts';
 import { damagedPayloads, joined, longLength, sealed, TAIL_BYTES } from '../../../support/module-payloads.ts';
+import { expectPayloadThroughSmallBuffers } from '../../storage/files/rdb/small-buffers.ts';
 import { JsonServer } from './json-server.ts';
 
 /** The type of a module's value, the id of ReJSON-RL in version 3, and the mark of a string part. */
@@ -105,6 +106,11 @@ describe('the CBOR of Redis 8.8', () => {
     const packed = joined('08', first, Buffer.alloc(3 * runs, 'e0ff01', 'hex'));
     return sealed(CBOR_HEAD, 'c3', longLength(packed.length), longLength(first.length + 264 * runs), packed, END);
   }
+
+  test('loads from a file through small buffers', () => {
+    expectPayloadThroughSmallBuffers(sealed(bodyOf('a3 6132 f6 6131 f5 60 f4')));
+    expectPayloadThroughSmallBuffers(packedHalves(2));
+  });
 
   test.each([
     ['a1 6161 01', '{"a":1}'],

@@ -12,7 +12,15 @@ import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts
 import { listpackOf, ziplistOf } from '../../../compat/old-forms.ts';
 import { outsideData } from '../../../support/outside-data.ts';
 import { InProcess } from '../../commands/in-process.ts';
-import { load, survey } from './rdb/rdb-in-process.ts';
+import { load as loadOnce, survey } from './rdb/rdb-in-process.ts';
+import { expectSameThroughSmallBuffers } from './rdb/small-buffers.ts';
+
+/** Loads a file, and asserts that small buffers give the same result. */
+function load(content: Buffer): ReturnType<typeof loadOnce> {
+  const result = loadOnce(content);
+  expectSameThroughSmallBuffers(content);
+  return result;
+}
 
 const LATER_MS = 4_000_000_000_123;
 

@@ -29,6 +29,20 @@ function smallWorld(): JournalWorld {
 
 const ALL = ['0 SET k0 ', '0 SET k1 v', '0 SET k2 vv', '0 SET second x', '0 SET k3 vvv', '0 SET k4 vvvv'];
 
+test.each([1, 2, 3, 5, 13, 257])('journals are scanned and replayed through buffers of %i bytes', (bytes) => {
+  const world = new JournalWorld(new MemoryFiles(), 2);
+  const expected: string[][] = [[], []];
+  for (let i = 0; i < 40; i++) {
+    const [shards, value] = [[[0], [1], [0, 1]][i % 3], '#*$\r\n'.repeat(i * i)];
+    world.unit(shards, `k${i}`, value);
+    for (const shard of shards) expected[shard].push(`0 SET k${i} ${value}`);
+    if (i % 4 === 3) for (const journal of world.journals) journal.drain();
+  }
+  const files = world.files.clone();
+  files.readAheadBytes = bytes;
+  expect(new JournalWorld(files, 2).replayed).toEqual(expected);
+});
+
 describe('recovery of one shard', () => {
   test('an empty directory becomes a data set, drained records are recovered, and positions continue', () => {
     const world = smallWorld();

@@ -5,7 +5,7 @@ import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
 import type { Files } from '../../../../src/env/files.ts';
 import { saveInto } from '../../../../src/server/persistence/background-save.ts';
 import { dumpKeyspace, type RecordSink } from '../../../../src/server/persistence/keyspace-dump.ts';
-import { rdbLoadSteps } from '../../../../src/storage/files/rdb/rdb-load.ts';
+import { type RdbLoadDeps, rdbLoadSteps } from '../../../../src/storage/files/rdb/rdb-load.ts';
 import type { SavedUsage } from '../../../../src/storage/files/snapshot-writer.ts';
 import { FIRST_WORKER, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
@@ -118,22 +118,27 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
  * rejected.
  */
 export function load(server: InProcess, files: Files, path = SAVED): void {
-  const { spaces, latches, shardOfSlot } = server.access;
   for (const part of [0, 1]) {
-    const steps = rdbLoadSteps(path, {
-      files,
-      spaces,
-      shardOfSlot,
-      latches,
-      hasher: spaces[0].hasher,
-      owns: (shard) => shard % 2 === part,
-      nowMs: 0,
-      clockMs: server.nowMs,
-      library() {},
-      progress() {},
-    });
+    const steps = rdbLoadSteps(path, { ...loadDeps(server), files, owns: (shard) => shard % 2 === part });
     while (!steps.next().done);
   }
+}
+
+/** Returns the dependencies of a single thread that loads all shards of `server`, expired keys included. */
+export function loadDeps(server: InProcess): RdbLoadDeps {
+  const { spaces, latches, shardOfSlot } = server.access;
+  return {
+    files: new MemoryFiles(),
+    spaces,
+    shardOfSlot,
+    latches,
+    hasher: spaces[0].hasher,
+    owns: () => true,
+    nowMs: 0,
+    clockMs: server.nowMs,
+    library() {},
+    progress() {},
+  };
 }
 
 /** Returns the records that rebuild the current data, as CONFIG SET appendonly yes writes them. */

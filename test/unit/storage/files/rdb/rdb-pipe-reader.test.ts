@@ -1,14 +1,12 @@
 /** A snapshot that is loaded while it arrives, in pieces of any length. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { BroadcastPipe, createPipeMemory } from '../../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { DamageError } from '../../../../../src/storage/files/damage.ts';
-import { FileTooLargeError, loadSteps, WAITS } from '../../../../../src/storage/files/rdb/rdb-load.ts';
+import { FileTooLargeError } from '../../../../../src/storage/files/rdb/rdb-load.ts';
 import { RdbOutput } from '../../../../../src/storage/files/rdb/rdb-output.ts';
-import { RdbPipeReader } from '../../../../../src/storage/files/rdb/rdb-pipe-reader.ts';
 import { payloadOf } from '../../../../../src/storage/keyspace/rdb/rdb-payload.ts';
 import { InProcess } from '../../../commands/in-process.ts';
-import { MemoryFiles } from '../../journal/memory-files.ts';
+import { loadFromPipe } from './small-buffers.ts';
 
 /** The size of the version and checksum after the value in a DUMP payload. */
 const FOOTER_BYTES = 10;
@@ -26,7 +24,7 @@ const COMMANDS = [
   ...['XADD m 1-1 f v', 'XGROUP CREATE m group 0', 'XREADGROUP GROUP group reader STREAMS m >'],
 ];
 const server = new InProcess({ shards: 2, arenaBytes: 2 ** 26, settings: { 'enable-debug-command': 'yes' } });
-const { spaces, latches, shardOfSlot } = server.access;
+const { spaces } = server.access;
 for (const command of COMMANDS) server.run(...command.split(' '));
 const DIGEST = server.run('DEBUG', 'DIGEST');
 const SNAPSHOT = snapshot();
@@ -56,38 +54,18 @@ function empty(): number {
   return server.access.liveBytes();
 }
 
-function load(bytes: Buffer, pieceBytes: number): void {
-  const pipe = new BroadcastPipe(createPipeMemory(1, 256));
-  const steps = loadSteps(new RdbPipeReader(pipe, 0, { part: 0, of: 1 }, () => {}), {
-    files: new MemoryFiles(),
-    spaces,
-    shardOfSlot,
-    latches,
-    hasher: spaces[0].hasher,
-    owns: () => true,
-    nowMs: 0,
-    clockMs: server.nowMs,
-    library() {},
-    progress() {},
-  });
-  for (let at = 0, step = steps.next(); !step.done; step = steps.next()) {
-    if (step.value === WAITS) at += pipe.write(bytes.subarray(0, at + pieceBytes), at);
-    if (at === bytes.length) pipe.end();
-  }
-}
-
 test('all types load from chunks of any length', () => {
   expect(DIGEST).toMatch(/[0-9a-f]{40}/);
   for (let pieceBytes = 1; pieceBytes <= 100; pieceBytes++) {
     empty();
-    load(SNAPSHOT, pieceBytes);
+    loadFromPipe(server, SNAPSHOT, pieceBytes);
     expect([server.run('DBSIZE'), server.run('DEBUG', 'DIGEST')]).toEqual([':13\r\n', DIGEST]);
   }
 });
 
 function expectRefusal(bytes: Buffer): void {
   const before = empty();
-  expect(() => load(bytes, 50)).toThrow(
+  expect(() => loadFromPipe(server, bytes, 50)).toThrow(
     expect.toSatisfy((error) => error instanceof DamageError || error instanceof FileTooLargeError),
   );
   server.access.mustHoldNothing();
