@@ -23,7 +23,7 @@ const LARGE_PARTS = [
   'test/unit/features/vectors/{graph-commands,vector-graph}.test.ts',
   'test/unit/lua/library/table-library.test.ts',
   'test/unit/native-free-shm/*/{arena-reserve,hash-table,page-pool,*-stress}.test.ts',
-  'test/unit/storage/files/**/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,stored-states}.test.ts',
+  'test/unit/storage/files/**/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,small-buffers,stored-states}.test.ts',
   'test/unit/storage/keyspace/**/{defrag-pass,rdb-long-names}.test.ts',
 ];
 
@@ -61,6 +61,7 @@ const BEFORE_MERGE = [
   'test/e2e/fuzz/{command-reach,records-fuzz}.test.ts',
   'test/e2e/health/{crowded-server,skein-health}.test.ts',
   'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',
+  'test/e2e/life-cycle/life-cycle.test.ts',
   'test/e2e/migrate/keys-of-slots.test.ts',
   'test/e2e/moving/{migrate-safety,other-state}.test.ts',
   'test/e2e/raft/{deposed-leader,durability-rules-in-groups,excluded-modes,failed-dump,group-users}.test.ts',

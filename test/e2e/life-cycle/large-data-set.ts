@@ -1,0 +1,150 @@
+/** Writes a large data set with every data type and every kind of index, and reads a fingerprint of it. */
+import type { FieldType } from '../../../src/features/search/definitions/schema.ts';
+import { FAR_FUTURE_MS, MixedValues, randomVector, TYPE_NAMES, type Words } from '../../support/mixed-values.ts';
+import { type Reply, ReplyError } from '../../support/reply-reader.ts';
+import type { RespClient } from '../../support/resp-client.ts';
+
+/** Every sixteenth key is in this database. */
+const OTHER_DB = 9;
+const PIPELINE_BYTES = 1 << 20;
+const DIMENSIONS = 8;
+const BYTES_PER_INDEXED_DOCUMENT = 50_000;
+const LIBRARY = "#!lua name=lifecycle\nredis.register_function('answer', function() return 42 end)";
+
+/** Ranges of element counts and element lengths, and the share of each type's bytes that such values get. */
+const SHAPES = [
+  { share: 0.02, elements: [1, 4], bytes: [1, 120] },
+  { share: 0.08, elements: [1, 600], bytes: [4, 400] },
+  { share: 0.1, elements: [1000, 20_000], bytes: [200, 600] },
+  { share: 0.5, elements: [1, 30], bytes: [500, 70_000] },
+  // These elements are longer than the 1 MiB buffers of the file readers.
+  { share: 0.3, elements: [1, 1], bytes: [2_200_000, 6_000_000] },
+] as const;
+
+interface IndexedField {
+  readonly type: FieldType;
+  readonly options?: Words;
+  readonly query: string;
+}
+
+const VECTOR_OPTIONS = [6, 'TYPE', 'FLOAT32', 'DIM', DIMENSIONS, 'DISTANCE_METRIC', 'L2'];
+/** The compiler demands an entry for each field type. */
+const FIELDS: Record<Lowercase<FieldType> | 'graph', IndexedField> = {
+  text: { type: 'TEXT', query: '@text:word7' },
+  tag: { type: 'TAG', query: '@tag:{tag3}' },
+  numeric: { type: 'NUMERIC', query: '@numeric:[10 +inf]' },
+  geo: { type: 'GEO', query: '@geo:[10 50 60 km]' },
+  vector: { type: 'VECTOR', options: ['FLAT', ...VECTOR_OPTIONS], query: '*=>[KNN 10 @vector $v]' },
+  // The narrow filter makes the result exact, however far the HNSW graph has been built.
+  graph: { type: 'VECTOR', options: ['HNSW', ...VECTOR_OPTIONS], query: '@numeric:[0 40]=>[KNN 10 @graph $v]' },
+};
+const INDEXES = ['HASH', 'JSON'];
+
+export class LargeDataSet {
+  /** The number of keys that were written. */
+  keys = 0;
+  private documents = 0;
+  private readonly random: MixedValues;
+  /** Commands that read what DEBUG DIGEST ignores: expiry times and consumer groups. */
+  private readonly probes: Words[] = [];
+
+  constructor(seed: number) {
+    this.random = new MixedValues(seed);
+  }
+
+  /** Creates the indexes and a function library. */
+  async define(client: RespClient): Promise<void> {
+    await client.must('FUNCTION', 'LOAD', LIBRARY);
+    for (const index of INDEXES) {
+      const schema = Object.entries(FIELDS).flatMap(([name, { type, options = [] }]) => [
+        ...[index === 'JSON' ? `$.${name}` : name, 'AS', name, type],
+        ...options,
+      ]);
+      await client.must('FT.CREATE', index, 'ON', index, 'PREFIX', 1, `indexed:${index}:`, 'SCHEMA', ...schema);
+    }
+  }
+
+  /** Adds keys whose names and elements have about `bytes` in total. Rejects on any error reply. */
+  async add(client: RespClient, bytes: number): Promise<void> {
+    await send(client, this.indexedDocuments(bytes / BYTES_PER_INDEXED_DOCUMENT));
+    for (const shape of SHAPES)
+      for (const type of TYPE_NAMES)
+        await send(client, this.values(type, shape, (shape.share * bytes) / TYPE_NAMES.length));
+  }
+
+  /** Returns replies that are equal for two servers if their data and indexes are equal. */
+  async fingerprint(client: RespClient) {
+    const keyspace = String(await client.must('INFO', 'keyspace'));
+    const vector = randomVector(new MixedValues(0), DIMENSIONS);
+    const options = ['NOCONTENT', 'SORTBY', 'numeric', 'DESC', 'PARAMS', 2, 'v', vector, 'DIALECT', 2];
+    const searches = INDEXES.flatMap((index) =>
+      Object.values(FIELDS).map(({ query }) => ['FT.SEARCH', index, query, ...options]),
+    );
+    return {
+      keys: keyspace.matchAll(/:keys=(\d+)/g).reduce((sum, [, keys]) => sum + Number(keys), 0),
+      searches: (await checkedPipeline(client, searches)) as [total: number, ...keys: string[]][],
+      probes: await checkedPipeline(client, [...this.probes, ['FUNCTION', 'LIST', 'WITHCODE']]),
+      digest: await client.must('DEBUG', 'DIGEST'),
+    };
+  }
+
+  private *values(type: string, shape: (typeof SHAPES)[number], bytes: number): Generator<Words> {
+    const { random } = this;
+    for (let n = 0, left = bytes; left > 0; n++) {
+      const key = `${type}:${this.keys++}:${random.text(random.length(1, 70))}`;
+      const elementBytes = Math.min(random.length(shape.bytes[0], shape.bytes[1]), Math.ceil(left));
+      const elements = Math.min(random.length(shape.elements[0], shape.elements[1]), Math.ceil(left / elementBytes));
+      const isElsewhere = n % 16 === 15;
+      if (isElsewhere) yield ['SELECT', OTHER_DB];
+      yield* random.value(type, key, elements, elementBytes);
+      if (n % 3 === 0) yield ['PEXPIREAT', key, FAR_FUTURE_MS + this.keys];
+      if (isElsewhere) yield ['SELECT', 0];
+      if (n < 4) this.addProbes(type, key);
+      left -= key.length + elements * elementBytes;
+    }
+  }
+
+  private addProbes(type: string, key: string): void {
+    this.probes.push(['PEXPIRETIME', key]);
+    if (type === 'hash') this.probes.push(['HPEXPIRETIME', key, 'FIELDS', 1, 'f0']);
+    if (type === 'stream') this.probes.push(['XPENDING', key, 'group'], ['XINFO', 'GROUPS', key]);
+  }
+
+  /** Writes each document as a hash and as JSON, in one transaction that usually spans two shards. */
+  private *indexedDocuments(count: number): Generator<Words> {
+    const { random } = this;
+    for (let i = 0; i < count; i++, this.keys += 2) {
+      const n = this.documents++;
+      const geo = `${10 + random.fraction()},${50 + random.fraction()}`;
+      const fields = { text: `word${n % 11} other${n % 1009}`, tag: `tag${n % 7}`, numeric: n, geo };
+      const blob = randomVector(random, DIMENSIONS);
+      const vector = Array.from({ length: DIMENSIONS }, () => random.between(-500, 500) / 1000);
+      yield ['MULTI'];
+      yield ['HSET', `indexed:HASH:${n}`, ...Object.entries({ ...fields, vector: blob, graph: blob }).flat()];
+      yield ['JSON.SET', `indexed:JSON:${n}`, '$', JSON.stringify({ ...fields, vector, graph: vector })];
+      yield ['EXEC'];
+    }
+  }
+}
+
+async function checkedPipeline(client: RespClient, commands: Words[]): Promise<Reply[]> {
+  const replies = await client.pipeline(commands);
+  replies.forEach((reply, i) => {
+    if (reply instanceof ReplyError) throw new Error(`${commands[i].slice(0, 2).join(' ')}: ${reply.message}`);
+  });
+  return replies;
+}
+
+/** Sends commands in pipelines of bounded size. */
+async function send(client: RespClient, commands: Iterable<Words>): Promise<void> {
+  const pipeline: Words[] = [];
+  let bytes = 0;
+  for (const command of commands) {
+    pipeline.push(command);
+    for (const word of command) bytes += String(word).length;
+    if (bytes < PIPELINE_BYTES) continue;
+    await checkedPipeline(client, pipeline.splice(0));
+    bytes = 0;
+  }
+  await checkedPipeline(client, pipeline);
+}
