@@ -131,7 +131,7 @@ export function configSet(
   let error: string | null = null;
   const before = new Map<SettingName, SettingValue>();
   const names = new Map<SettingName, string>();
-  const fits = store.change(() => {
+  const fits = store.tryChange(() => {
     const changes = new Map<SettingName, SettingValue>();
     for (const { setting, name, words } of wanted) {
       const previous = changes.get(setting.name) ?? store.value(setting.name);

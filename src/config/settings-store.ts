@@ -163,11 +163,16 @@ export class SettingsStore {
    * Makes the changes that `decide` returns, all at once. `decide` runs under the lock: it may read this store, but
    * must not throw or wait. Null means no change. Returns false, without any change, if the texts are too long.
    */
-  change(decide: () => ReadonlyMap<SettingName, SettingValue> | null): boolean {
+  tryChange(decide: () => ReadonlyMap<SettingName, SettingValue> | null): boolean {
     return this.#underLock(() => {
       const changes = decide();
       return changes === null || changes.size === 0 || this.#write(changes);
     });
+  }
+
+  /** Works like `tryChange` for a change that the server depends on. Throws if the texts are too long. */
+  change(decide: () => ReadonlyMap<SettingName, SettingValue> | null): void {
+    if (!this.tryChange(decide)) throw new Error('the texts of all settings together are too long');
   }
 
   /** Makes all threads call their listeners, as after a change. */

@@ -27,7 +27,7 @@ export function replicaof(session: Session, args: Args, reply: ReplyWriter): voi
   const master = isMaster ? '' : `${args.text(1)} ${port}`;
   if (master !== '' && master === settings.text('replicaof'))
     return reply.simple('OK Already connected to specified master');
-  settings.change(() => new Map([['replicaof', master]]));
+  if (!settings.tryChange(() => new Map([['replicaof', master]]))) return reply.error('ERR Invalid master host');
   if (session.isExecuting) session.deferSettings(['replicaof']);
   else control.settingsChanged(['replicaof']);
   reply.ok();
