@@ -5,6 +5,7 @@
  * unrolled loop 0.8 ns per byte. Creating a view or subarray costs 20 to 48 ns, so these functions create none.
  */
 import { isArrayBuffer } from 'node:util/types';
+import { newPooledBuffer } from './system-room.ts';
 
 /** A longer private buffer holds one request or reply, and a cached view must not keep it alive. */
 export const LONG_BUFFER_BYTES = 2 ** 20;
@@ -133,9 +134,9 @@ export function copyInto(dst: Buffer, dstStart: number, src: Buffer, srcStart: n
   for (; i < length; i++) dst[dstStart + i] = src[srcStart + i];
 }
 
-/** Returns a copy of buf[start, end). `Buffer.from` would need a view first. */
+/** Returns a copy of buf[start, end). `Buffer.from` would need a view first. Throws like `newBuffer`. */
 export function copyOf(buf: Buffer, start: number, end: number): Buffer {
-  const copy = Buffer.allocUnsafe(end - start);
+  const copy = newPooledBuffer(end - start);
   copyInto(copy, 0, buf, start, end - start);
   return copy;
 }

@@ -41,8 +41,36 @@ export function canCommit(bytes: number): boolean {
  * the system has no room for it. That must be found out first: Node.js ends a worker in which an allocation fails.
  */
 export function newBuffer(bytes: number): Buffer<ArrayBuffer> {
-  if (!hasRoomForBuffers(bytes)) throw new RangeError('Array buffer allocation failed');
+  requireRoom(bytes);
   return Buffer.allocUnsafeSlow(bytes);
+}
+
+/** Works like `newBuffer`, but takes a short buffer from the pool of Node.js, as `Buffer.allocUnsafe` does. */
+export function newPooledBuffer(bytes: number): Buffer<ArrayBuffer> {
+  requireRoom(bytes);
+  return Buffer.allocUnsafe(bytes);
+}
+
+/** Returns a typed array of `length` zeros. Throws like `newBuffer`. */
+export function newArray<T>(type: { new (length: number): T; BYTES_PER_ELEMENT: number }, length: number): T {
+  requireRoom(length * type.BYTES_PER_ELEMENT);
+  return new type(length);
+}
+
+/** Works like `Buffer.concat`. Throws like `newBuffer`. */
+export function joinBuffers(parts: readonly Uint8Array[], totalBytes?: number): Buffer<ArrayBuffer> {
+  requireRoom(totalBytes ?? parts.reduce((sum, part) => sum + part.length, 0));
+  return Buffer.concat(parts, totalBytes);
+}
+
+/** Throws the RangeError of a failed allocation unless the system has room for `bytes` more. */
+export function requireRoom(bytes: number): void {
+  if (bytes >= MIN_ASKED_BYTES && !hasRoomForBuffers(bytes)) throw new RangeError('Array buffer allocation failed');
+}
+
+/** Works like `requireRoom` for a list of buffers that are too short to be checked singly. It asks once per 8 MiB. */
+export function requireRoomToGrow(heldBytes: number, addedBytes: number): void {
+  if ((heldBytes % MIN_ASKED_BYTES) + addedBytes >= MIN_ASKED_BYTES) requireRoom(Math.max(addedBytes, MIN_ASKED_BYTES));
 }
 
 /** Returns true if this thread may allocate buffers of `bytes` in all now. It promises nothing for later. */

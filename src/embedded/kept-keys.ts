@@ -5,6 +5,8 @@
  *   layout   for each key its database, and the offsets at which its three parts begin; one more offset for the end
  */
 
+import { copyOf } from '../../native-free-shm/bytes.ts';
+import { joinBuffers } from '../../native-free-shm/system-room.ts';
 import { Args } from '../resp/args.ts';
 import { underAllLatchesSoon } from '../server/threads/all-latches.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
@@ -86,15 +88,15 @@ export async function keepKeys(running: () => WorkerThread): Promise<KeptKeys> {
           // An old record of CLIENT ONCE would let a request run again.
           if (isSessionKey(space.kBuf, space.kStart, space.kEnd)) return;
           layout.push(db);
-          add(Buffer.from(space.kBuf.subarray(space.kStart, space.kEnd)));
+          add(copyOf(space.kBuf, space.kStart, space.kEnd));
           // The lifetime is relative, so the restored key lives as long as it has left now.
           add(Buffer.from(String(expiry === NO_EXPIRY ? 0 : expiry - nowMs)));
           const { buf, pos } = payloadOf(space, h, false, EXACT_DIALECT);
-          add(Buffer.from(buf.subarray(0, pos)));
+          add(copyOf(buf, 0, pos));
         });
   });
   layout.push(length);
-  return new KeptKeys({ bytes: Buffer.concat(parts), layout: Float64Array.from(layout), records });
+  return new KeptKeys({ bytes: joinBuffers(parts), layout: Float64Array.from(layout), records });
 }
 
 /** Replaces the server's data: flushes it, and restores what was kept. */

@@ -12,7 +12,8 @@
  *              frame, which may be copied verbatim (journal, replicas). Inline commands, frames with line ends other
  *              than CR LF, and renamed commands (rename-command) have -1.
  */
-import { LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
+import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
+import { newArray, newPooledBuffer } from '../../native-free-shm/system-room.ts';
 import { keptBytes } from './lasting-buffers.ts';
 
 const FIRST_CAPACITY = 64;
@@ -52,16 +53,16 @@ export class Args {
 
   /** `capacity` is the number of arguments that fit without growing. */
   constructor(capacity: number = FIRST_CAPACITY) {
-    this.starts = new Int32Array(capacity);
-    this.ends = new Int32Array(capacity);
+    this.starts = newArray(Int32Array, capacity);
+    this.ends = newArray(Int32Array, capacity);
   }
 
   /** Grows the capacity to `count` arguments, at least doubling. Keeps the existing ones. */
   grow(count: number): void {
     if (count <= this.starts.length) return;
     const capacity = Math.max(count, this.starts.length * 2, FIRST_CAPACITY);
-    const starts = new Int32Array(capacity);
-    const ends = new Int32Array(capacity);
+    const starts = newArray(Int32Array, capacity);
+    const ends = newArray(Int32Array, capacity);
     starts.set(this.starts);
     ends.set(this.ends);
     this.starts = starts;
@@ -132,7 +133,7 @@ export class Args {
 
   /** Returns a copy of the bytes of argument i. */
   bytes(i: number): Buffer {
-    return Buffer.from(this.buf.subarray(this.starts[i], this.ends[i]));
+    return copyOf(this.buf, this.starts[i], this.ends[i]);
   }
 
   /** Returns the arguments from `first` on, as a command of their own in the same buffer. */
@@ -187,7 +188,7 @@ export class Args {
       copy.starts[i] = bytes;
       copy.ends[i] = bytes += textOf(i)?.length ?? this.length(i);
     }
-    copy.buf = Buffer.allocUnsafe(bytes);
+    copy.buf = newPooledBuffer(bytes);
     for (let i = 0; i < this.count; i++) {
       const text = textOf(i);
       if (text === null) this.buf.copy(copy.buf, copy.starts[i], this.starts[i], this.ends[i]);

@@ -1,3 +1,5 @@
+import { newPooledBuffer } from '../../native-free-shm/system-room.ts';
+
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /**
@@ -16,7 +18,8 @@ export class ReceivedBytes {
 
   /**
    * Adds a chunk, which the caller must not change afterwards. `buf` and `start` may change. `expectedBytes` saves
-   * copies if the length of the first message is known. It is allocated, so it must have a bound.
+   * copies if the length of the first message is known. It is allocated, so it must have a bound. Throws like
+   * `newBuffer`; the stream then has a gap, and must end.
    */
   add(chunk: Buffer, expectedBytes = 0): void {
     const kept = this.length;
@@ -26,7 +29,7 @@ export class ReceivedBytes {
     }
     let end = this.buf.length;
     if (end + chunk.length > this.space.length) {
-      this.space = Buffer.allocUnsafe(Math.max(2 * kept, expectedBytes) + chunk.length);
+      this.space = newPooledBuffer(Math.max(2 * kept, expectedBytes) + chunk.length);
       end = this.buf.copy(this.space, 0, this.start);
       this.start = 0;
     }

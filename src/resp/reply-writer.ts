@@ -90,7 +90,7 @@ export class ReplyWriter {
   private view: DataView;
 
   constructor(firstBytes: number = FIRST_BYTES) {
-    this.buf = Buffer.allocUnsafeSlow(firstBytes);
+    this.buf = newBuffer(firstBytes);
     this.view = new DataView(this.buf.buffer, this.buf.byteOffset, firstBytes);
     this.limit = firstBytes;
   }
@@ -413,10 +413,14 @@ export class ReplyWriter {
   }
 
   /** Works like `raw` for the reply of a command that has run. Without memory it cuts the output. */
-  rawOrCut(bytes: Buffer): void {
-    const fits = this.pos + bytes.length <= this.limit || isGranted(() => this.grow(bytes.length));
-    if (fits) this.raw(bytes, 0, bytes.length);
-    else this.cut(bytes.length);
+  rawOrCut(bytes: Buffer, start = 0, end = bytes.length): void {
+    const length = end - start;
+    if (this.pos + length <= this.limit || this.tryGrow(length)) this.raw(bytes, start, end);
+    else this.cut(length);
+  }
+
+  private tryGrow(bytes: number): boolean {
+    return isGranted(() => this.grow(bytes));
   }
 
   /** Cuts the output, as if `bytes` more (at least 1) had not fitted. */
@@ -440,7 +444,7 @@ export class ReplyWriter {
     const mark = this.pos;
     this.max = mark + maxBytes;
     write();
-    const bytes = this.isCut ? null : Buffer.from(this.buf.subarray(mark, this.pos));
+    const bytes = this.copyFrom(mark);
     this.rewind(mark);
     if (isCut) this.cut(pos - mark);
     this.resp = resp;

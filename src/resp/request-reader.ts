@@ -14,6 +14,8 @@
  * Invariant 2: no byte is scanned twice, even if a frame arrives in many small pieces.
  * Invariant 3: the result does not depend on where the input was cut.
  */
+
+import { newArray } from '../../native-free-shm/system-room.ts';
 import type { Args } from './args.ts';
 import { splitInline } from './inline-request.ts';
 import { parseLong } from './numbers.ts';
@@ -344,7 +346,7 @@ export class RequestReader {
 
   private reserveForRanges(count: number): void {
     if (2 * count <= this.ranges.length) return;
-    const grown = new Int32Array(Math.max(16, 4 * count));
+    const grown = newArray(Int32Array, Math.max(16, 4 * count));
     grown.set(this.ranges);
     this.ranges = grown;
   }

@@ -1,4 +1,6 @@
 /** DEL, UNLINK, EXISTS, TOUCH and TYPE. */
+
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -26,7 +28,7 @@ function effectRemovals(ctx: CommandContext, args: Args): void {
 
 /** Runs DEL and UNLINK. They are the same, because the keyspace always frees large values in steps. */
 export function del(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (removedArgs.length < args.count) removedArgs = new Uint8Array(args.count * 2);
+  if (removedArgs.length < args.count) removedArgs = newArray(Uint8Array, args.count * 2);
   let removed = 0;
   for (let i = 1; i < args.count; i++) {
     const h = ctx.findWrite(i);

@@ -3,6 +3,7 @@
  * "->field" after the star, of a hash. The keys can be in any shard, so SORT holds all of them.
  */
 
+import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
@@ -60,7 +61,7 @@ export class SortPattern {
   private makeKey(bytes: Buffer, start: number, end: number): number {
     const { prefix, suffix } = this;
     const length = prefix.length + end - start + suffix.length;
-    if (this.key.length < length) this.key = Buffer.alloc(length * 2);
+    if (this.key.length < length) this.key = newBuffer(length * 2);
     prefix.copy(this.key, 0);
     bytes.copy(this.key, prefix.length, start, end);
     suffix.copy(this.key, length - suffix.length);

@@ -1,5 +1,6 @@
 /** Coordinates, distances and units in the arguments of the geo commands. Each function sends its own error reply. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { rangeArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
@@ -69,7 +70,7 @@ export function polygonArgument(args: Args, index: number, shape: GeoShape, repl
     reply.error('ERR GEOSEARCH BYPOLYGON must have at least 3 vertices');
     return 0;
   }
-  const vertices = new Float64Array(count * 2);
+  const vertices = newArray(Float64Array, count * 2);
   const point = new GeoPoint();
   for (let i = 0; i < count; i++) {
     if (!pointArgument(args, index + 1 + i * 2, point, reply)) return 0;

@@ -6,6 +6,7 @@
  * because the expiry time has passed. The journal gets HPEXPIREAT, HPERSIST and HDEL of the changed fields.
  */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
@@ -34,7 +35,7 @@ export class FieldOutcomes {
   private count = 0;
 
   open(count: number): void {
-    if (this.codes.length < count) this.codes = new Int8Array(count * 2);
+    if (this.codes.length < count) this.codes = newArray(Int8Array, count * 2);
     this.count = count;
   }
 

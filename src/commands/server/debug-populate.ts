@@ -1,5 +1,6 @@
 /** DEBUG POPULATE: creates many keys for tests. */
 
+import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
@@ -32,7 +33,7 @@ export function debugPopulate(ctx: CommandContext, args: Args, reply: ReplyWrite
 function fillerOf(n: number, size: number): Buffer {
   const text = Buffer.from(`value:${n}`, 'latin1');
   if (size === 0) return text;
-  const value = Buffer.alloc(size);
+  const value = newPooledBuffer(size).fill(0);
   text.copy(value);
   return value;
 }

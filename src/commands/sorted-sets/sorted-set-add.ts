@@ -1,5 +1,6 @@
 /** ZADD and ZINCRBY. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -82,7 +83,7 @@ export function addPairs(ctx: CommandContext, args: Args, first: number, flags: 
 
 /** Returns the buffer from which `addScored` takes the scores of `pairs` members. */
 export function reserveForScores(pairs: number): Float64Array {
-  if (scores.length < pairs) scores = new Float64Array(pairs * 2);
+  if (scores.length < pairs) scores = newArray(Float64Array, pairs * 2);
   return scores;
 }
 

@@ -1,5 +1,6 @@
 /** ZRANDMEMBER. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
@@ -75,7 +76,7 @@ function replyDistinct(
 ): void {
   const all = sets.count(root, encoding);
   openDrawn(count, withScores, reply);
-  const isChosen = new Uint8Array((all + 7) >> 3);
+  const isChosen = newArray(Uint8Array, (all + 7) >> 3);
   for (let last = all - count; last < all; last++) {
     const pick = count === all ? last : randomBelow(ctx, last + 1);
     const rank = (isChosen[pick >> 3] & (1 << (pick & 7))) === 0 ? pick : last;

@@ -1,5 +1,6 @@
 /** XDELEX and XACKDEL: they delete entries by their ids, and say for each what has become of it. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -60,7 +61,7 @@ function refuse(reply: ReplyWriter, text: string): false {
 
 function areIds(args: Args, reply: ReplyWriter): boolean {
   for (let i = 0; i < ids; i++) if (!idArgument(args, firstId + i, id, reply)) return false;
-  if (outcomes.length < ids) outcomes = new Int8Array(ids * 2);
+  if (outcomes.length < ids) outcomes = newArray(Int8Array, ids * 2);
   return true;
 }
 

@@ -3,6 +3,7 @@
  * these options, then XIDMPRECORD for the id; for a repetition the latter alone.
  */
 import { createHash } from 'node:crypto';
+import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -85,7 +86,7 @@ function fieldsId(args: Args, first: number): Buffer {
   for (let i = first; i + 1 < args.count; i += 2) {
     const fieldBytes = Buffer.alloc(4);
     fieldBytes.writeUInt32LE(args.length(i));
-    pairs.push(Buffer.concat([fieldBytes, args.bytes(i), args.bytes(i + 1)]));
+    pairs.push(joinBuffers([fieldBytes, args.bytes(i), args.bytes(i + 1)]));
   }
   const hash = createHash('sha256');
   for (const pair of pairs.sort(Buffer.compare)) {

@@ -1,5 +1,6 @@
 /** LCS: the longest common subsequence of two strings. */
 
+import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -65,7 +66,7 @@ export function lcs(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
 }
 
 function replySubsequence(reply: ReplyWriter, a: ByteRange, length: number, runs: readonly number[]): void {
-  const bytes = Buffer.allocUnsafe(length);
+  const bytes = newPooledBuffer(length);
   let at = 0;
   for (let i = runs.length - 3; i >= 0; i -= 3) {
     const start = a.start + runs[i];

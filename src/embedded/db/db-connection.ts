@@ -115,7 +115,11 @@ export class DbConnection implements LeasedConnection {
 
   private onBytes(bytes: Buffer): void {
     const { input } = this;
-    input.add(bytes);
+    try {
+      input.add(bytes);
+    } catch (error) {
+      return this.end(error as Error);
+    }
     while (input.length > 0 && !this.isClosed) {
       const { buf, start } = input;
       const end = this.scanner.scan(buf, start, buf.length);

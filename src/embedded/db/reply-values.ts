@@ -5,6 +5,8 @@
  *   bulk string ► string (UTF-8) or Buffer      integer ► number, or BigInt if a number would be inexact      double ► number
  *   status      ► string                        array, set, push ► array                                      map    ► object
  */
+
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { replyError } from '../errors.ts';
 
 const CR = 13;
@@ -118,7 +120,7 @@ function readString(buf: Buffer, skipped: number, wantsBuffers: boolean): string
   const start = pos + skipped;
   const end = pos + length;
   pos = end + 2;
-  return wantsBuffers ? Buffer.from(buf.subarray(start, end)) : textOf(buf, start, end);
+  return wantsBuffers ? copyOf(buf, start, end) : textOf(buf, start, end);
 }
 
 /** Decodes buf[start, end) as UTF-8. */

@@ -4,6 +4,8 @@
  */
 
 import { isUint8Array } from 'node:util/types';
+import { copyOf } from '../../../native-free-shm/bytes.ts';
+import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import type { Command } from '../../engine/api/command.ts';
 import { Args } from '../../resp/args.ts';
 import { writeInteger } from '../../resp/numbers.ts';
@@ -104,7 +106,7 @@ export class Request {
 
   /** Returns a copy of its bytes. */
   copyBytes(): Buffer {
-    return Buffer.from(this.buf.subarray(0, this.end));
+    return copyOf(this.buf, 0, this.end);
   }
 
   private beginFrame(count: number): void {
@@ -194,7 +196,7 @@ export class Request {
 
   private grow(needed: number): void {
     if (needed > MAX_BYTES) throw skeinError('SKEIN_OUT_OF_RANGE', 'A command or transaction can have at most 2 GiB');
-    const grown = Buffer.allocUnsafeSlow(Math.min(Math.max(needed + FIRST_BYTES, 2 * this.buf.length), MAX_BYTES));
+    const grown = newBuffer(Math.min(Math.max(needed + FIRST_BYTES, 2 * this.buf.length), MAX_BYTES));
     this.buf.copy(grown, 0, 0, this.end);
     this.buf = this.args.buf = grown;
   }

@@ -1,9 +1,11 @@
 /** The owner's side: it admits other openers of its directory, and serves their connections (door-messages.ts). */
 import { existsSync } from 'node:fs';
 import net from 'node:net';
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
+import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { Connection } from '../../server/net/connection.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
@@ -140,7 +142,16 @@ export class Door {
   private serveDb(socket: net.Socket, { acceptor, worker }: Served): void {
     const { guard } = this.host;
     const sink: SinkSocket = new SinkSocket({
-      onReplies: (buf, start, end) => socket.write(Buffer.from(buf.subarray(start, end))),
+      onReplies: (buf, start, end) => {
+        try {
+          return socket.write(copyOf(buf, start, end));
+        } catch (error) {
+          if (!isAllocationFailure(error)) throw error;
+          worker.control.logAt('warning', 'Closing a joined process whose reply gets no memory');
+          socket.destroy();
+          return true;
+        }
+      },
       onClosed: () => {
         this.connections.delete(connection!);
         socket.destroySoon();

@@ -1,4 +1,6 @@
 /** One `db` connection to one owner, as the program's thread sees it. */
+
+import { isGranted } from '../../../native-free-shm/system-room.ts';
 import { ReceivedBytes } from '../../resp/received-bytes.ts';
 import { ReplyScanner } from '../../resp/reply-end.ts';
 import type { ByteStream } from '../db/db-connection.ts';
@@ -47,7 +49,7 @@ export class Wire {
 
   private onBytes(bytes: Buffer): void {
     const { input } = this;
-    input.add(bytes);
+    if (!isGranted(() => input.add(bytes))) return this.close();
     while (input.length > 0 && !this.isClosed) {
       const { buf, start } = input;
       const end = this.scanner.scan(buf, start, buf.length);

@@ -11,6 +11,7 @@
  *              (rule "closed records").
  */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -421,9 +422,8 @@ export class CommandContext implements RecordingOperation {
     if (this.hashes.length >= count) return;
     const size = 1 << (32 - Math.clz32(count - 1));
     const { hashes, shardOfArg } = this;
-    this.hashes = new Int32Array(size);
+    [this.hashes, this.shardOfArg] = [newArray(Int32Array, size), newArray(Int32Array, size)];
     this.hashes.set(hashes);
-    this.shardOfArg = new Int32Array(size);
     this.shardOfArg.set(shardOfArg);
   }
 

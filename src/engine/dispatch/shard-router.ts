@@ -1,5 +1,6 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
@@ -153,7 +154,7 @@ export class ShardRouter {
    */
   keysOf(command: CommandInfo, args: Args): number {
     this.ctx.reserveForArgs(args.count);
-    if (this.keyArgs.length < args.count) this.keyArgs = new Int32Array(this.ctx.hashes.length);
+    if (this.keyArgs.length < args.count) this.keyArgs = newArray(Int32Array, this.ctx.hashes.length);
     return keyPositions(command, args, this.keyArgs);
   }
 }

@@ -23,7 +23,10 @@
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
+import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 
+/** A reader copies a record out of the log, and encodes it into a buffer that may be twice as long. */
+const COPIES_PER_RECORD = 3;
 /** Kinds of records. */
 export const EVENT = {
   /** A published message. `a` is the channel and `b` the message. */
@@ -330,11 +333,11 @@ export class EventLog {
   private fetch(): number {
     const wantBytes = this.missingBytes();
     const have = this.copyEnd - this.copyStart;
-    this.reserveFor(have + wantBytes);
+    let hasBuffer = this.reserveFor(have + wantBytes);
     for (;;) {
       lockWord(this.i32, LOCK);
       const head = this.f64[HEAD];
-      const lost = head - this.cursor > this.ringBytes;
+      const lost = !hasBuffer || head - this.cursor > this.ringBytes;
       const bytes = lost ? 0 : Math.min(head - this.cursor, SLICE_BYTES, this.copy.length - this.copyEnd);
       if (bytes > 0) this.take(bytes);
       if (lost) {
@@ -349,7 +352,7 @@ export class EventLog {
       if (this.cursor === head) return READ_ALL;
       const missing = this.missingBytes();
       if (missing <= 0) return READ_MORE;
-      this.reserveFor(this.copyEnd - this.copyStart + missing);
+      hasBuffer = this.reserveFor(this.copyEnd - this.copyStart + missing);
     }
   }
 
@@ -369,16 +372,18 @@ export class EventLog {
     return this.copy.readUInt32LE(this.copyStart) - have;
   }
 
-  /** Moves the copied bytes to the front of a buffer with capacity for `bytes`. */
-  private reserveFor(bytes: number): void {
+  /** Moves the copied bytes to the front of a buffer with capacity for `bytes`. Returns false without memory. */
+  private reserveFor(bytes: number): boolean {
     const have = this.copyEnd - this.copyStart;
     const capacity = Math.max(bytes, SLICE_BYTES * 2);
     const isRight = this.copy.length >= capacity && (this.copy.length <= KEPT_BYTES || capacity > KEPT_BYTES);
+    if (!isRight && !hasRoomForBuffers(COPIES_PER_RECORD * capacity)) return false;
     const into = isRight ? this.copy : Buffer.allocUnsafeSlow(capacity);
     this.copy.copy(into, 0, this.copyStart, this.copyEnd);
     this.copy = into;
     this.copyStart = 0;
     this.copyEnd = have;
+    return true;
   }
 
   private showCopied(show: (record: LogRecord) => void): void {

@@ -1,5 +1,6 @@
 /** The lines of MONITOR: `+seconds.micros [db address] "argument" …`. */
 
+import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 import { quoteWord } from '../../config/settings-words.ts';
 import type { Args } from '../../resp/args.ts';
 import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
@@ -51,7 +52,7 @@ export function appendMonitorLine(
   for (let arg = 0; arg < args.count; arg++) {
     if (!isSecret(arg) && args.length(arg) > log.maxBytes) return;
     bytes += ' ""'.length + (isSecret(arg) ? REDACTED.length : shownBytes(args, arg));
-    if (bytes > log.maxBytes) return;
+    if (bytes > log.maxBytes || !hasRoomForBuffers(bytes)) return;
   }
   const line = Buffer.allocUnsafe(bytes);
   let offset = line.write(head, 'latin1');

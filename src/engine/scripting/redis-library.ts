@@ -1,6 +1,7 @@
 /** The table `redis` that scripts see. */
 
 import { createHash } from 'node:crypto';
+import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import { VALKEY_VERSION } from '../../config/version.ts';
 import { allocate, detachedText, hasCapacity, joinedText, run, SCRIPT_ENDED, spend } from '../../lua/runtime/limits.ts';
 import { LuaError, runningLine } from '../../lua/runtime/lua-errors.ts';
@@ -135,7 +136,7 @@ export class RedisLibrary {
   private grow(used: number, bytes: number): void {
     // The buffer is outside of the heap, but may be no larger than what the script could allocate.
     allocate(bytes);
-    const larger = Buffer.allocUnsafeSlow(bytes * 2);
+    const larger = newBuffer(bytes * 2);
     this.buf.copy(larger, 0, 0, used);
     this.buf = larger;
   }

@@ -6,6 +6,7 @@
  */
 
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 import {
   createEventLog,
   EVENT,
@@ -75,9 +76,10 @@ export class BusMessages {
     });
   }
 
-  /** Gives a message of another node to the subscribers of this one. Returns false if it is too long. */
+  /** Gives a message of another node to the subscribers of this one. Returns false if there is no room for it. */
   deliver({ isSharded, channel, message }: Publication): boolean {
-    if (channel.length + message.length > this.local.maxBytes) return false;
+    const bytes = channel.length + message.length;
+    if (bytes > this.local.maxBytes || !hasRoomForBuffers(bytes)) return false;
     const both = Buffer.concat([channel, message]);
     this.registry.publish(isSharded, this.local, both, 0, channel.length, channel.length, both.length);
     this.local.wakeListeners();

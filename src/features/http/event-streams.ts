@@ -5,6 +5,7 @@
  *   data: message,news,hello
  */
 
+import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
@@ -64,7 +65,7 @@ class EventStream implements ReplySink {
       return true;
     }
     if (!this.hasBegun) this.begin();
-    if (response.write(Buffer.concat(events.map(eventBytes)))) return true;
+    if (response.write(joinBuffers(events.map(eventBytes)))) return true;
     response.once('drain', () => this.exchange.attempt(() => this.continue()));
     return false;
   }

@@ -1,5 +1,7 @@
 /** One HTTP request and its response, as the routes see them. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isGranted, joinBuffers } from '../../../native-free-shm/system-room.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import { isError } from '../../env/thrown.ts';
 import { readCredentials, readToken } from './credentials.ts';
 import { type HttpClient, TOO_MANY_CLIENTS } from './http-client.ts';
@@ -116,15 +118,16 @@ export class HttpExchange implements BodyHolder {
       const total = bytes + chunk.length;
       if (total > max) return refuse();
       if (bytes === 0) body = chunk;
-      else if (total > body.length) body = Buffer.concat([body.subarray(0, bytes), chunk], Math.min(2 * total, max));
-      else chunk.copy(body, bytes);
+      else if (total <= body.length) chunk.copy(body, bytes);
+      else if (!isGranted(() => (body = joinBuffers([body.subarray(0, bytes), chunk], Math.min(2 * total, max)))))
+        return refuse(503, ERR.NO_BUFFER);
       bytes = total;
     };
-    const refuse = (): void => {
+    const refuse = (status = 413, error = `ERR the body is longer than ${max} bytes (http-max-body)`): void => {
       request.off('data', add);
       request.off('end', end);
       this.response.shouldKeepAlive = false;
-      this.fail(413, `ERR the body is longer than ${max} bytes (http-max-body)`);
+      this.fail(status, error);
     };
     const end = (): void => this.attempt(() => take(body.subarray(0, bytes)));
     if (Number(request.headers['content-length']) > max) return refuse();

@@ -1,5 +1,6 @@
 /** Sends the replies of commands as they are: Upstash's response format `resp2`. */
 
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
@@ -21,7 +22,7 @@ export class RawAnswer implements ReplySink {
     const { response } = this.exchange;
     for (let pos = start; pos < end; pos = replyEnd(buf, pos)) this.missing--;
     // The bytes are copied: the buffer is used again, but the response may keep them.
-    const bytes = Buffer.from(buf.subarray(start, end));
+    const bytes = copyOf(buf, start, end);
     if (!response.headersSent) response.writeHead(200, ['Content-Type', 'application/octet-stream']);
     if (this.missing <= 0) {
       this.exchange.end(bytes);

@@ -2,7 +2,10 @@
  * The DUMP payload of a key. A large value is read in steps, as a reader of block versions: its lock stops clients, but
  * not expiry, eviction or a load.
  */
+
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
+import { requireRoomToGrow } from '../../../native-free-shm/system-room.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
@@ -45,7 +48,7 @@ export interface DumpTarget {
  */
 type NoDump = 'gone' | 'ask' | 'lossy';
 
-/** Returns the payload and expiry time of a key, or why there is none. */
+/** Returns the payload and expiry time of a key, or why there is none. Rejects if a buffer is refused. */
 export async function dumpKey(
   worker: WorkerThread,
   db: number,
@@ -66,7 +69,7 @@ export async function dumpKey(
     if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > MAX_LATCHED_COPY_BYTES && versions.blocks.hasCapacity())
       return new LargeDump(versions, h, snapshotMemoryBound(settings, access.liveBytes()), dialect);
     const { buf, pos } = payloadOf(ks, h, true, dialect);
-    return { payload: [Buffer.from(buf.subarray(0, pos))], expiry: ks.expiryOf(h), isLossy };
+    return { payload: [copyOf(buf, 0, pos)], expiry: ks.expiryOf(h), isLossy };
   });
   if (!(dump instanceof LargeDump)) return dump;
   while (await shardSteps.read(shard, () => dump.step()));
@@ -90,6 +93,7 @@ class LargeDump implements KeyDump {
   private readonly out = new RdbWriter();
   private readonly crc = new Crc64();
   private stringPos = 0;
+  private payloadBytes = 0;
 
   constructor(versions: ShardVersions, entry: number, limitBytes: number, dialect: Dialect) {
     this.versions = versions;
@@ -108,11 +112,22 @@ class LargeDump implements KeyDump {
 
   /** Writes the next piece. Returns true if there is more to do. */
   step(): boolean {
-    const { out, crc } = this;
     if (this.versions.blocks.hasEnded(this.epoch)) return false;
+    try {
+      return this.writePiece();
+    } catch (error) {
+      this.versions.blocks.end(this.reader);
+      throw error;
+    }
+  }
+
+  private writePiece(): boolean {
+    const { out, crc } = this;
     const hasMore = this.writer.type === TYPE_STRING ? this.writeString() : this.writeElements();
     crc.update(out.buf, 0, out.pos);
-    this.payload.push(Buffer.from(out.buf.subarray(0, out.pos)));
+    requireRoomToGrow(this.payloadBytes, out.pos);
+    this.payloadBytes += out.pos;
+    this.payload.push(copyOf(out.buf, 0, out.pos));
     out.clear();
     if (hasMore) return true;
     const tail = Buffer.alloc(PAYLOAD_TAIL_BYTES);

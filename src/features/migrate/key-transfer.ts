@@ -1,7 +1,9 @@
 /** One MIGRATE, whose keys are locked: sends them in batches, and deletes those that the target has taken. */
 
 import { dumpDialect } from '../../engine/api/dump-dialect.ts';
+import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { isAllocationFailure } from '../../env/thrown.ts';
 import { type RespLink, RespLinkError, type Words } from '../../server/net/outgoing/resp-link.ts';
 import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
@@ -88,8 +90,9 @@ export class KeyTransfer {
       if (typeof link === 'string') return refusedBy(link);
       await this.sendAll(link, failEarly).finally(() => links.giveBack(order, link));
     } catch (error) {
-      if (!(error instanceof RespLinkError)) throw error;
-      this.error ??= ioError(error.phase);
+      if (error instanceof RespLinkError) this.error ??= ioError(error.phase);
+      else if (isAllocationFailure(error)) this.error ??= ERR.NO_BUFFER;
+      else throw error;
     }
     if (this.doubtful.length > 0 && !order.copies && this.isMigrating()) {
       failEarly(this.error!);

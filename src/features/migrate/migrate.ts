@@ -1,5 +1,6 @@
 /** The handler of MIGRATE: checks the arguments and finds the keys. KeyMoves moves them. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { mayRun } from '../../engine/api/session/permission.ts';
@@ -64,7 +65,7 @@ function refusalOf(ctx: CommandContext): string | null {
 export function migrate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const order = readOrder(args);
   if (typeof order === 'string') return reply.error(order);
-  const keyIndexes = new Int32Array(args.count);
+  const keyIndexes = newArray(Int32Array, args.count);
   const found = keyIndexes.subarray(0, migratedKeys(args, keyIndexes)).filter((arg) => ctx.findRead(arg) !== 0);
   if (found.length === 0) return reply.simple('NOKEY');
   const refusal = refusalOf(ctx);

@@ -1,5 +1,6 @@
 /** The commands that read a vector set without a search. */
 
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawRepeatedly, randomBelow } from '../../engine/api/repeated-draws.ts';
 import type { Args } from '../../resp/args.ts';
@@ -120,7 +121,7 @@ function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: n
     while (drawn.size < count) drawn.add(sets.elementAt(root, randomBelow(ctx, size)));
     return drawn;
   }
-  const elements = new Int32Array(size);
+  const elements = newArray(Int32Array, size);
   for (let i = 0; i < size; i++) elements[i] = i === 0 ? sets.elementAt(root, 0) : sets.nextElement();
   for (let i = 0; i < count; i++) {
     const other = i + randomBelow(ctx, size - i);

@@ -1,4 +1,6 @@
 /** Reads strings, numbers and line breaks of a chunk, as Lua 5.1 does. */
+
+import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { numberOf } from '../runtime/number-texts.ts';
 import { ASSIGN, DOT, END_OF_SOURCE, MINUS, OPEN_INDEX, PLUS, textOfToken } from './tokens.ts';
@@ -49,7 +51,7 @@ export class LiteralReader {
   constructor(source: string, chunk: string) {
     this.source = source;
     this.chunk = chunk;
-    const bytes = Buffer.allocUnsafe(source.length + 1);
+    const bytes = newPooledBuffer(source.length + 1);
     bytes.write(source, 'latin1');
     bytes[source.length] = 0;
     this.bytes = bytes;

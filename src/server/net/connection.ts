@@ -28,16 +28,16 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Peer, Session } from '../../engine/api/session/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
-import { MAX_RUN_REPLY_BYTES } from '../../engine/dispatch/rings/forwarded-runs.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
 import { BatchTimer } from './batch-timer.ts';
 import { recordReply, recordRequest } from './command-sizes.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
-import type { ConnectionThread } from './connection-thread.ts';
+import { type ConnectionThread, forwards } from './connection-thread.ts';
 import { LocalSocket } from './local-socket.ts';
 import type { ClientSocket } from './transport.ts';
 import { UnparsedInput } from './unparsed-input.ts';
@@ -114,7 +114,8 @@ export class Connection implements Peer, OutputOwner {
       if (!this.isPaused) this.runInput();
       else if (this.isLeaving) this.scheduleResume();
     } else if (input.buf === null) this.run(buf, start, end);
-    else if (this.completesFrame(end - start, start - freeFrom)) this.run(buf, input.moveInFrontOf(buf, start), end);
+    else if (input.mayComplete(this.reader.needBytes, end - start, start - freeFrom))
+      this.run(buf, input.moveInFrontOf(buf, start), end);
     else {
       this.append(buf, start, end);
       this.runInput();
@@ -126,12 +127,6 @@ export class Connection implements Peer, OutputOwner {
   lookAhead(buf: Buffer, start: number, end: number): void {
     if (this.input.buf === null && !this.isAnonymous)
       this.expected = this.thread.pipeline.expect(buf, start, end, this.session.db);
-  }
-
-  /** Returns true if `newBytes` may complete the partial frame, and its start fits into the `freeBytes` before them. */
-  private completesFrame(newBytes: number, freeBytes: number): boolean {
-    const { bytes } = this.input;
-    return bytes <= freeBytes && bytes + newBytes >= this.reader.needBytes;
   }
 
   /** True while no command may run. */
@@ -168,14 +163,28 @@ export class Connection implements Peer, OutputOwner {
   /** Keeps the rest of a batch. If there is no memory for it, the connection ends; with `answers` after an error. */
   private keep(buf: Buffer, start: number, end: number, answers = false): void {
     const isBrief = this.hasBacklog && !this.thread.limits.isFrugal;
-    if (this.input.keep(buf, start, end, this.frameBytes, isBrief)) this.checkInput(0);
-    else if (answers && !this.isPaused) this.endWithError(ERR.NO_BUFFER);
-    else this.closeOverInput();
+    try {
+      this.input.keep(buf, start, end, this.frameBytes, isBrief);
+      this.checkInput(0);
+    } catch (error) {
+      this.refuseInput(error, answers);
+    }
   }
 
   private append(buf: Buffer, start: number, end: number): void {
     this.checkInput(end - start);
-    if (!this.closed && !this.input.append(buf, start, end, this.frameBytes)) this.closeOverInput();
+    try {
+      if (!this.closed) this.input.append(buf, start, end, this.frameBytes);
+    } catch (error) {
+      this.refuseInput(error, false);
+    }
+  }
+
+  private refuseInput(error: unknown, answers: boolean): void {
+    if (!isAllocationFailure(error)) throw error;
+    this.input.drop();
+    if (answers && !this.isPaused) this.endWithError(ERR.NO_BUFFER);
+    else this.closeOverLimit(COUNTER.inputLimitDisconnections, 'Closing client whose input gets no memory: ', '');
   }
 
   /** The length of the partial frame, as far as it is known and allowed. */
@@ -244,7 +253,13 @@ export class Connection implements Peer, OutputOwner {
     reader.authenticated = open || session.authenticated;
     reply.resp = session.resp;
     while (pos < end) {
-      const next = pipeline.read(reader, buf, pos, end, session.db, this.expected);
+      let next: number;
+      try {
+        next = pipeline.read(reader, buf, pos, end, session.db, this.expected);
+      } catch (error) {
+        this.refuseInput(error, true);
+        return end;
+      }
       if (next < 0) {
         if (next === PROTOCOL_ERROR) this.protocolError();
         return next === NEED_MORE ? pos : end;
@@ -258,7 +273,7 @@ export class Connection implements Peer, OutputOwner {
         const replyAt = reply.pos;
         const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, stopAt) : 0;
         if (ran > 1) i += ran - 1;
-        else if (ran === 0 && dispatcher.ringMode && this.forwards(pipeline, i, buf, pos, end)) return pos;
+        else if (ran === 0 && dispatcher.ringMode && forwards(thread, session, pipeline, i, buf, pos, end)) return pos;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];
         if (args.count === 0) continue;
@@ -296,18 +311,6 @@ export class Connection implements Peer, OutputOwner {
       if (isAnonymous && !this.isAnonymous) return this.runCommands(buf, pos, end, pipeline);
     }
     return pos;
-  }
-
-  /** Returns true if command `i`, which begins at buf[pos], goes to another worker together with those behind it. */
-  private forwards({ args, count }: PipelineReader, i: number, buf: Buffer, pos: number, end: number): boolean {
-    const { dispatcher, limits } = this.thread;
-    return (
-      i + 1 < count &&
-      args[i].located !== 0 &&
-      limits.loggedReplyBytes > MAX_RUN_REPLY_BYTES &&
-      dispatcher.isForwarded(args[i].keyShard) &&
-      dispatcher.pipelines.begin(this.session, buf, pos, Math.min(end, pos + limits.loggedRequestBytes - 1))
-    );
   }
 
   private protocolError(): void {
@@ -443,7 +446,7 @@ export class Connection implements Peer, OutputOwner {
     const { reply } = this.thread;
     const at = reply.pos;
     this.session.nowMs = this.thread.readClock();
-    reply.raw(buf, start, end);
+    reply.rawOrCut(buf, start, end);
     this.endBatch(at);
   }
 
@@ -590,11 +593,9 @@ export class Connection implements Peer, OutputOwner {
     const { destination, input, session } = this;
     const socket = this.socket as ClientSocket;
     this.destination = STAYS;
-    if (!this.canMove || socket.isDestroyed) return;
+    if (!this.canMove || socket.isDestroyed || !input.canMove) return;
     const released = socket.release();
-    const own = input.buf === null ? [] : [input.buf.subarray(input.start, input.end)];
-    const unparsed = new Uint8Array(Buffer.concat([...own, ...released.input]));
-    input.drop();
+    const unparsed = input.takeWith(released.input);
     this.recordSizes();
     this.output.closed = true;
     session.peer = null;

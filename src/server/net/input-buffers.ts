@@ -51,7 +51,7 @@ export class InputBuffers {
     const memory = this.spare.get(capacity)?.pop();
     if (memory !== undefined) this.spareBytes -= capacity;
     this.wasNeeded = true;
-    return Buffer.from(memory ?? Buffer.allocUnsafeSlow(capacity).buffer, 0, length);
+    return Buffer.from(memory ?? newBuffer(capacity).buffer, 0, length);
   }
 
   /** Returns a buffer for a huge frame, which is never reused (lasting-buffers.ts). */

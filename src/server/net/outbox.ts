@@ -363,6 +363,7 @@ export class Outbox {
     if (sink.heldOutputs.length > 0 || !this.mayLeave(wrote, positions)) return false;
     one.end = start;
     sink.owedBytes -= end - start;
+    if (!hasRoomForBuffers(end - start)) sink.close();
     if (!sink.closed) sink.send(Buffer.from(this.reply.buf.subarray(start, end)), 0, end - start);
     return true;
   }

@@ -3,9 +3,11 @@
  * bytes.
  */
 
+import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
+import { isAllocationFailure } from '../../env/thrown.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 /** Keeps them in order until `moveTo`. Call `copyShared` before the shared buffer is reused. */
@@ -15,6 +17,8 @@ export class PendingPushes {
   shared: SharedPushes | null = null;
   sharedStart = 0;
   private own: Buffer | null = null;
+  /** True once a push got no memory. `moveTo` then cuts the output, which closes the connection. */
+  private hasGap = false;
   /** Shards whose effects the pushes show. */
   private readonly shards = new Set<number>();
 
@@ -22,14 +26,22 @@ export class PendingPushes {
   add(from: Buffer, start: number, end: number, shard: number): void {
     if (shard !== -1) this.shards.add(shard);
     this.copyShared();
-    const { bytes, own } = this;
+    const { bytes } = this;
     const total = bytes + end - start;
-    if (own === null || own.length < total) {
-      this.own = Buffer.allocUnsafe(Math.max(total, bytes * 2));
-      own?.copy(this.own, 0, 0, bytes);
-    }
-    from.copy(this.own!, bytes, start, end);
+    if (!this.hasGap && (this.own === null || this.own.length < total)) this.grow(Math.max(total, bytes * 2));
+    if (!this.hasGap) from.copy(this.own!, bytes, start, end);
     this.bytes = total;
+  }
+
+  private grow(capacity: number): void {
+    const { own } = this;
+    try {
+      this.own = newPooledBuffer(capacity);
+      own?.copy(this.own, 0, 0, this.bytes);
+    } catch (error) {
+      if (!isAllocationFailure(error)) throw error;
+      this.hasGap = true;
+    }
   }
 
   addShared(pushes: SharedPushes, start: number, end: number): void {
@@ -56,8 +68,9 @@ export class PendingPushes {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
     if (shards.size > 0) batch.replies?.addPushes(reply.pos, reply.pos + bytes);
-    if (shared !== null) reply.raw(shared.buf, sharedStart, sharedStart + bytes);
-    else reply.raw(own!, 0, bytes);
+    if (this.hasGap) reply.cut(bytes);
+    else if (shared !== null) reply.rawOrCut(shared.buf, sharedStart, sharedStart + bytes);
+    else reply.rawOrCut(own!, 0, bytes);
     this.clear();
     if (shards.has(ALL_SHARDS)) for (let i = 0; i < batch.touched.length; i++) shards.add(i);
     for (const shard of shards) if (shard >= 0) batch.touch(shard);

@@ -6,7 +6,8 @@
  *
  * Invariant: n bytes that arrive in pieces cost O(n) copied bytes, however much of them is used in between.
  */
-import { isAllocationFailure } from '../../env/thrown.ts';
+
+import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 import { isLasting } from '../../resp/lasting-buffers.ts';
 import type { InputBuffers } from './input-buffers.ts';
 
@@ -72,6 +73,24 @@ export class UnparsedInput {
     this.start = this.end = 0;
   }
 
+  /** True if the system has room for the copies that take the input to another worker. */
+  get canMove(): boolean {
+    return hasRoomForBuffers(3 * this.bytes);
+  }
+
+  /** Removes the input, and returns a transferable copy with `later` appended. Check `canMove` first. */
+  takeWith(later: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+    const own = this.buf === null ? [] : [this.buf.subarray(this.start, this.end)];
+    const copy = new Uint8Array(Buffer.concat([...own, ...later]));
+    this.drop();
+    return copy;
+  }
+
+  /** Returns true if `newBytes` may complete the partial frame, and the input fits into the `freeBytes` before them. */
+  mayComplete(frameBytes: number, newBytes: number, freeBytes: number): boolean {
+    return this.bytes <= freeBytes && this.bytes + newBytes >= frameBytes;
+  }
+
   /**
    * Moves the input to the bytes just before buf[at], which must be free. Returns the offset at which it now begins.
    */
@@ -84,25 +103,9 @@ export class UnparsedInput {
 
   /**
    * Replaces the input with buf[start, end), which was parsed last. `frameBytes` is the length of the frame that it
-   * begins with, or 0 if that is unknown. `isBrief` means that it will run in a moment. Returns false, and has no
-   * input left, if the system refuses the memory.
+   * begins with, or 0 if that is unknown. `isBrief` means that it will run in a moment. Throws like `append`.
    */
-  keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): boolean {
-    try {
-      this.replace(buf, start, end, frameBytes, isBrief);
-      return true;
-    } catch (error) {
-      return this.giveUp(error);
-    }
-  }
-
-  private giveUp(error: unknown): false {
-    if (!isAllocationFailure(error)) throw error;
-    this.drop();
-    return false;
-  }
-
-  private replace(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
+  keep(buf: Buffer, start: number, end: number, frameBytes: number, isBrief: boolean): void {
     const length = end - start;
     if (buf === this.buf) {
       this.start = start;
@@ -120,17 +123,15 @@ export class UnparsedInput {
     this.end = length;
   }
 
-  /** Adds buf[start, end). See `keep` for `frameBytes` and the result. */
-  append(buf: Buffer, start: number, end: number, frameBytes: number): boolean {
+  /**
+   * Adds buf[start, end). See `keep` for `frameBytes`. Throws an allocation failure if the system refuses the memory.
+   * The caller must then end the connection: after a gap, the bytes of a value would be parsed as commands.
+   */
+  append(buf: Buffer, start: number, end: number, frameBytes: number): void {
     const length = end - start;
-    try {
-      if (this.buf === null || this.end + length > this.buf.length) this.ensureCapacity(length, frameBytes);
-    } catch (error) {
-      return this.giveUp(error);
-    }
+    if (this.buf === null || this.end + length > this.buf.length) this.ensureCapacity(length, frameBytes);
     buf.copy(this.buf!, this.end, start, end);
     this.end += length;
-    return true;
   }
 
   private newBuffer(minBytes: number, frameBytes: number): Buffer {

@@ -2,7 +2,7 @@
 
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { errnoOf, type Files, systemFiles } from '../../env/files.ts';
-import { isSystemError } from '../../env/thrown.ts';
+import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
 import { RdbOutput, type RdbSink } from '../../storage/files/rdb/rdb-output.ts';
 import { EntryTooLarge, RestoreOutput } from '../../storage/files/restore-output.ts';
@@ -86,6 +86,7 @@ class SaveRun {
       else this.writeFile(file);
     } catch (error) {
       if (error instanceof SnapshotStopped) this.result.errorText = STOPPED;
+      else if (isAllocationFailure(error)) this.result.errorText = 'Out of memory for the buffer of a value';
       else if (isSystemError(error)) this.result.errorText = error.message;
       else if (error instanceof EntryTooLarge || error instanceof SnapshotOutOfMemory)
         this.result.errorText = error.message;

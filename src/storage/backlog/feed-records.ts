@@ -1,5 +1,6 @@
 /** Parses a range of the replication stream into records, and follows its SELECT, MULTI and EXEC. */
 
+import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import { Args } from '../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../resp/request-reader.ts';
 import type { StreamLog } from './stream-log.ts';
@@ -62,7 +63,7 @@ export class FeedRecords {
     if (needed > left) return 'end';
     if (needed > allowed) return 'too large';
     this.reader.forget();
-    this.window = Buffer.allocUnsafe(Math.min(Math.max(needed + WINDOW_BYTES, 2 * copied), left, allowed));
+    this.window = newPooledBuffer(Math.min(Math.max(needed + WINDOW_BYTES, 2 * copied), left, allowed));
     this.at = 0;
     return this.log.read(this.offset, this.window) === this.window.length ? null : 'gone';
   }

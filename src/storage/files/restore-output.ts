@@ -3,6 +3,7 @@
  * does the work.
  */
 
+import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { OWN_DIALECT } from '../keyspace/rdb/dialects.ts';
 import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb/rdb-types.ts';
@@ -63,7 +64,7 @@ export class RestoreOutput implements SnapshotOutput {
     let start = 0;
     for (const end of this.ends) {
       if (this.pieceBytes > 0) {
-        const entry = Buffer.concat([...this.pieces, out.buf.subarray(start, end)]);
+        const entry = joinBuffers([...this.pieces, out.buf.subarray(start, end)]);
         this.pieces = [];
         this.pieceBytes = 0;
         this.writeCommand(entry, 0, entry.length);

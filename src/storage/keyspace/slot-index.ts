@@ -14,6 +14,7 @@
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
@@ -85,7 +86,7 @@ export class SlotIndex {
    * again would pass more and more empty buckets if each call began with the first.
    */
   entries(db: number, slot: number, max: number, random: number): Int32Array {
-    const entries = new Int32Array(Math.min(max, this.count(db, slot)));
+    const entries = newArray(Int32Array, Math.min(max, this.count(db, slot)));
     if (entries.length > 0) this.table.sampleEntries(this.root(db, slot), random, entries, entries.length);
     return entries;
   }

@@ -5,6 +5,7 @@
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
+import { newPooledBuffer } from '../../../native-free-shm/system-room.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';
@@ -80,7 +81,7 @@ export class ValueCopy {
     this.source.entry(this.h);
     const bytes = this.source.stringBytes();
     const at = this.copiedBytes;
-    this.value.text ??= Buffer.allocUnsafe(bytes.length);
+    this.value.text ??= newPooledBuffer(bytes.length);
     this.copiedBytes += bytes.copy(this.value.text, at, at, Math.min(at + BYTES_PER_STEP, bytes.length));
     this.isRead = this.copiedBytes === bytes.length;
   }

@@ -1,5 +1,6 @@
 /** Decides whether a user may run a command with given arguments. */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import { type Args, MAX_TEXT_BYTES } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { CATEGORIES } from '../../acl/categories.ts';
@@ -190,7 +191,7 @@ function deniedKey(user: User, selector: Selector, command: CommandInfo, args: A
   if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
     return deniedUnspecified(user, selector, command, args);
   const variable = spec.keyUse?.(args);
-  const positions = new Int32Array(args.count);
+  const positions = newArray(Int32Array, args.count);
   let denied = 0;
   for (const own of spec.keys) {
     // These arguments are names of shard channels.

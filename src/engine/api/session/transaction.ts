@@ -11,6 +11,7 @@
  *              reused.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
+import { newArray, newBuffer, requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { FLAG } from '../spec/spec.ts';
@@ -76,6 +77,7 @@ export class Transaction {
     const { count, frameStart } = args;
     const base = frameStart >= 0 ? frameStart : args.starts[0];
     const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
+    requireRoomToGrow(this.bytes, length + QUEUED_BYTES);
     const at = this.allocate(length);
     const chunk = this.chunks[this.chunks.length - 1];
     if (length > MAX_VIEW_COPY) args.buf.copy(chunk, at, base, base + length);
@@ -93,7 +95,7 @@ export class Transaction {
     const last = this.chunks[this.chunks.length - 1];
     let at = this.used;
     if (at + length > last.length) {
-      this.chunks.push(Buffer.allocUnsafeSlow(Math.max(length, Math.min(last.length * 2, MAX_CHUNK_BYTES))));
+      this.chunks.push(newBuffer(Math.max(length, Math.min(last.length * 2, MAX_CHUNK_BYTES))));
       at = 0;
     }
     this.used = at + length;
@@ -122,7 +124,7 @@ export class Transaction {
   }
 
   private growWords(needed: number): void {
-    const bigger = new Int32Array(Math.max(needed, this.words.length * 2));
+    const bigger = newArray(Int32Array, Math.max(needed, this.words.length * 2));
     bigger.set(this.words);
     this.words = bigger;
   }

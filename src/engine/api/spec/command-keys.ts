@@ -1,4 +1,6 @@
 /** Finds the key arguments of a command by its key specs. */
+
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import type { CommandInfo } from './command-info.ts';
@@ -76,12 +78,12 @@ export interface KeyPosition {
  * keys.
  */
 export function keysWithSpecs(command: CommandInfo, args: Args): KeyPosition[] | null {
-  const all = new Int32Array(args.count);
+  const all = newArray(Int32Array, args.count);
   const count = keyPositions(command, args, all);
   if (count <= 0) return null;
   const { keys } = command.spec;
   const left = new Set(all.subarray(0, count));
-  const out = new Int32Array(args.count);
+  const out = newArray(Int32Array, args.count);
   const found: KeyPosition[] = [];
   for (const spec of keys) {
     const own = specPositions(spec, args, out, 0);

@@ -3,6 +3,7 @@
  * thread.
  */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy, evictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -91,7 +92,7 @@ export class RuleLimits {
    */
   fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
     if (!this.hasFullLimit()) return null;
-    if (this.positions.length < args.count) this.positions = new Int32Array(2 * args.count);
+    if (this.positions.length < args.count) this.positions = newArray(Int32Array, 2 * args.count);
     const { positions } = this;
     const { spec } = command;
     if (spec.findKeys !== undefined) {

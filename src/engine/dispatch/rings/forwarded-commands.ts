@@ -5,6 +5,7 @@
  *                     onReply ◄── REPLY ──── sendReply
  */
 
+import { hasRoomForBuffers } from '../../../../native-free-shm/system-room.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Command } from '../../api/command.ts';
@@ -27,6 +28,8 @@ import {
 } from './ring-messages.ts';
 import type { RingTransport } from './ring-transport.ts';
 
+/** The sender encodes a message, and the receiver collects and decodes it. */
+const COPIES_PER_MESSAGE = 3;
 const REPLY_TOO_LONG = 'ERR the reply is too long to be passed on between threads';
 
 export interface ForwardedCommandsDeps {
@@ -59,11 +62,12 @@ export class ForwardedCommands {
 
   /**
    * Sends a command to the worker `owner` and parks its session. Returns false if the command is too long for a
-   * message.
+   * message, or for the memory that is left.
    */
   forward(session: Session, command: Command, args: Args, owner: number): boolean {
     const { transport, executor, reads, counters } = this.deps;
-    if (forwardMessageBytes(args) > transport.maxMessageBytes(owner)) return false;
+    const bytes = forwardMessageBytes(args);
+    if (bytes > transport.maxMessageBytes(owner) || !hasRoomForBuffers(COPIES_PER_MESSAGE * bytes)) return false;
     const tracks = reads.readerWorker >= 0;
     if (tracks) executor.rememberReads(command, args, reads, session);
     // The owner copies long values itself.
@@ -93,7 +97,7 @@ export class ForwardedCommands {
     if (replyWrote(buf, start)) executor.batch.markWrite(command, mark);
     const bytesStart = replyBytesStart(buf, start);
     if (bytesStart === end) reply.cut(1);
-    else reply.raw(buf, bytesStart, end);
+    else reply.rawOrCut(buf, bytesStart, end);
     replies.finish(session, command, mark);
     replies.complete(session, mark);
   }
@@ -105,7 +109,7 @@ export class ForwardedCommands {
   sendReply(worker: number, request: number, start: number): void {
     const { transport, executor, reply } = this.deps;
     const { touched, touchedCount, shown, wrote } = executor.batch;
-    if (reply.isCut) reply.rewind(start);
+    if (reply.isCut || !hasRoomForBuffers(COPIES_PER_MESSAGE * (reply.pos - start))) reply.rewind(start);
     if (replyMessageBytes(touchedCount, reply.pos - start) > transport.maxMessageBytes(worker)) {
       reply.rewind(start);
       reply.error(REPLY_TOO_LONG);

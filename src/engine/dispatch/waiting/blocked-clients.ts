@@ -144,6 +144,8 @@ export class BlockedClients implements WaitingClients {
     timeoutMs: number,
     runsAgain: boolean,
   ): boolean {
+    // The copy can be refused, so it comes before the client is in any queue.
+    const ownArgs = args.copyOwned();
     const ticket = this.clients.newClaimTicket(session.record);
     const requests: ShardRequest[] = [];
     const who = this.requestOf(ctx, session, ticket);
@@ -153,7 +155,7 @@ export class BlockedClients implements WaitingClients {
       for (const { shard, request } of requests) this.queues[shard].drop(request);
       return false;
     }
-    this.enter(session, args.copyOwned(), ticket, requests, timeoutMs, nothing, null, runsAgain);
+    this.enter(session, ownArgs, ticket, requests, timeoutMs, nothing, null, runsAgain);
     return true;
   }
 

@@ -127,6 +127,7 @@ export class WaitingCommands {
    * tracked.
    */
   add(session: Session, command: Command, args: Args, tracks = this.reads.readerWorker >= 0): void {
+    const ownArgs = this.copyArguments(args);
     session.park();
     this.items.push({
       session,
@@ -134,7 +135,7 @@ export class WaitingCommands {
       request: -1,
       record: session.record,
       command,
-      args: args.copyOwned(),
+      args: ownArgs,
       db: session.db,
       resp: session.resp,
       noTouch: session.noTouch,
@@ -148,6 +149,16 @@ export class WaitingCommands {
     });
     // The first retry registers this thread at the latches.
     this.deps.transport.pollAgain();
+  }
+
+  /** If the copy is refused, the command never runs, so the blocks that hold its long values are freed. */
+  private copyArguments(args: Args): Args {
+    try {
+      return args.copyOwned();
+    } catch (error) {
+      this.deps.executor.ctx.large.dropPrivates();
+      throw error;
+    }
   }
 
   addForwarded(message: Forward, sender: number): void {

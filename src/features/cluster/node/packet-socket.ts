@@ -2,6 +2,7 @@
  * One connection of the bus: cuts its input into packets, and sends the packets of one turn of the event loop together.
  */
 import type { Socket } from 'node:net';
+import { isGranted } from '../../../../native-free-shm/system-room.ts';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { PREFIX_BYTES, packetLength, SENDER_END, senderOf } from '../bus/packet-codec.ts';
 
@@ -52,7 +53,8 @@ export class PacketSocket {
    */
   private receive(chunk: Buffer): void {
     const { input } = this;
-    input.add(chunk);
+    if (!isGranted(() => input.add(chunk)))
+      return void this.socket.destroy(new Error('the system has no memory for a packet'));
     while (!this.socket.destroyed) {
       const rest = input.buf.subarray(input.start);
       const bytes = this.bytesToAwait(rest);

@@ -1,4 +1,8 @@
 /** Joins the pieces that a source sends into whole records. */
+
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
+import { newArray } from '../../../../native-free-shm/system-room.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
@@ -27,6 +31,14 @@ export class ImportFrames {
 
   /** Returns the records that are complete now, in memory of their own. */
   add(piece: Uint8Array): Uint8Array {
+    try {
+      return this.join(piece);
+    } catch (error) {
+      throw isAllocationFailure(error) ? new MigrationError('The system has no memory for a record') : error;
+    }
+  }
+
+  private join(piece: Uint8Array): Uint8Array {
     const { input, reader } = this;
     input.raw(Buffer.from(piece.buffer, piece.byteOffset, piece.length), 0, piece.length);
     const { buf, pos } = input;
@@ -39,9 +51,10 @@ export class ImportFrames {
       if (next < 0) throw new MigrationError(reader.error);
       end = next;
     }
-    const frames = new Uint8Array(buf.subarray(0, end));
+    const frames = newArray(Uint8Array, end);
+    buf.copy(frames, 0, 0, end);
     if (end === 0) return frames;
-    const rest = Buffer.from(buf.subarray(end, pos));
+    const rest = copyOf(buf, end, pos);
     input.rewind(0);
     input.raw(rest, 0, rest.length);
     return frames;

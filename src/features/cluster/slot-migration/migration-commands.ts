@@ -3,6 +3,7 @@
  * (src/features/cluster/slot-migration).
  */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { CommandSpec, SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
@@ -82,8 +83,11 @@ const parseImport: Parser = (args, { id, record }) => {
     return type === 'begin' ? { type, plan, client: { id, record } } : { type, plan };
   }
   // The bytes are copied, because a message would carry the whole read buffer.
-  if (type === 'data' && args.count === 5)
-    return { type, name, bytes: new Uint8Array(args.buf.subarray(args.starts[4], args.ends[4])) };
+  if (type === 'data' && args.count === 5) {
+    const bytes = newArray(Uint8Array, args.length(4));
+    args.buf.copy(bytes, 0, args.starts[4], args.ends[4]);
+    return { type, name, bytes };
+  }
   if ((type === 'sync' || type === 'end') && args.count === 4) return { type, name };
   if (type !== 'take' || args.count !== 6) return ERR.SYNTAX;
   const [epoch, maxEpoch] = [longAt(args, 4), longAt(args, 5)];

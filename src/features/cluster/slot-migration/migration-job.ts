@@ -4,6 +4,7 @@
  */
 
 import { pause } from '../../../env/pauses.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
@@ -80,7 +81,7 @@ export abstract class MigrationJob {
       this.enter('success');
       log.line('notice', `Slot migration ${name} has succeeded`);
     } catch (error) {
-      if (!(error instanceof MigrationError)) throw error;
+      if (!(error instanceof MigrationError || isAllocationFailure(error))) throw error;
       this.errorText ??= error.message;
       this.enter(this.isCancelled ? 'cancelled' : 'failed');
       log.line('warning', `Slot migration ${name} has stopped: ${this.errorText}`);

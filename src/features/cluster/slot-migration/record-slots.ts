@@ -1,5 +1,6 @@
 /** Compares the keys of a record with the slots of a migration. */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -16,7 +17,7 @@ export function keysInSlots(
   slots: readonly SlotRange[],
 ): 'none' | 'some' | 'all' {
   if (command === null || !command.hasDataHandler || !command.arityFits(args.count)) return 'none';
-  const keys = args.count <= fewKeys.length ? fewKeys : new Int32Array(args.count);
+  const keys = args.count <= fewKeys.length ? fewKeys : newArray(Int32Array, args.count);
   const count = keyPositions(command, args, keys);
   let inside = 0;
   for (let i = 0; i < count; i++)

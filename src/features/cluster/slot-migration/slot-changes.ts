@@ -4,8 +4,11 @@
  * target's keys before the switch.
  */
 
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
+import { joinBuffers, requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
@@ -42,6 +45,15 @@ export class SlotChanges {
 
   /** Reads the next part of the stream. Returns why the migration cannot go on, or null. */
   read(): string | null {
+    try {
+      return this.readRecords();
+    } catch (error) {
+      if (!isAllocationFailure(error)) throw error;
+      return 'The system has no memory for the changes of the slots';
+    }
+  }
+
+  private readRecords(): string | null {
     const { stream, out } = this;
     const records = new FeedRecords(stream, { offset: this.offset, db: 0 }, stream.headNow());
     while (records.offset - this.offset < TURN_BYTES) {
@@ -50,7 +62,8 @@ export class SlotChanges {
       if (found === 'gone' || found === 'too large') return `The changes in the replication stream are ${found}`;
       if (found === 'command' && !this.copy(records.args)) return FLUSHED;
     }
-    if (out.pos > 0) this.pieces.push(Buffer.from(out.buf.subarray(0, out.pos)));
+    requireRoomToGrow(this.bytes, out.pos);
+    if (out.pos > 0) this.pieces.push(copyOf(out.buf, 0, out.pos));
     this.bytes += out.pos;
     out.rewind(0);
     this.offset = records.offset;
@@ -75,7 +88,7 @@ export class SlotChanges {
   take(bytes: number): Buffer {
     let count = 0;
     for (let sum = 0; sum < bytes && count < this.pieces.length; ) sum += this.pieces[count++].length;
-    const frames = Buffer.concat(this.pieces.splice(0, count));
+    const frames = joinBuffers(this.pieces.splice(0, count));
     this.bytes -= frames.length;
     return frames;
   }

@@ -5,6 +5,7 @@
  * messages overtake them, so a log entry of a gigabyte causes no election.
  */
 import Denque from 'denque';
+import { newPooledBuffer, requireRoom } from '../../../../native-free-shm/system-room.ts';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
 import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
@@ -119,7 +120,9 @@ export class PeerLink {
 
   private expectLong(bytes: number): void {
     try {
-      this.long = Buffer.allocUnsafe(bytes);
+      // Applying the log entries of the message takes another copy, which cannot be refused.
+      requireRoom(2 * bytes);
+      this.long = newPooledBuffer(bytes);
       this.longBytes = 0;
     } catch {
       throw new BadMessageError(`there is no memory for a message of ${bytes} bytes`);

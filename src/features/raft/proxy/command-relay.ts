@@ -3,11 +3,12 @@
  * See README.md.
  */
 
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { withHandlers } from '../../../engine/api/command.ts';
 import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { ANSWERED, LATER, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { ANSWERED, LATER, PARKED, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { isPaused } from '../../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
@@ -244,7 +245,7 @@ export class CommandRelay implements Relay {
     this.isSubscribing = false;
     const client = this.clients.get(session);
     if (outcome !== ANSWERED || reply.isCut || client?.subscriptions?.isConfirmed(false) !== false) return outcome;
-    const bytes = Buffer.from(reply.buf.subarray(start, reply.pos));
+    const bytes = copyOf(reply.buf, start, reply.pos);
     reply.rewind(start);
     return client.holdUntilSubscribed(bytes);
   }
@@ -273,8 +274,13 @@ export class CommandRelay implements Relay {
     counters[COUNTER.relayedCommands]++;
     session.lastCommand = command.id;
     raftClient(session).hasUsedOtherNode ||= route === ROUTE.data || command.isWrite;
-    client.send(command, route, args, region);
-    return ANSWERED;
+    try {
+      client.send(command, route, args, region);
+      return ANSWERED;
+    } catch (error) {
+      client.requests.closeOutOfMemory(error);
+      return PARKED;
+    }
   }
 
   /** Returns true if a read AFTER a token should wait for this follower, because it is in touch with the leader. */

@@ -10,6 +10,7 @@
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
 import { isReachable, leaderOf, ownId } from '../group-view.ts';
@@ -156,7 +157,11 @@ export class LeaderRequests implements LinkEvents {
       this.mayHaveChanged = false;
       if (!link.isReady) return;
       this.isLinkUsed = true;
-      return link.send(queue.takeUnsent());
+      try {
+        return link.send(queue.takeUnsent());
+      } catch (error) {
+        return this.closeOutOfMemory(error);
+      }
     }
     if (queue.sent > 0) return;
     const nowMs = worker.server.uptimeMs();
@@ -286,6 +291,19 @@ export class LeaderRequests implements LinkEvents {
   /** Pauses reading from the link while the client does not read, and resumes it afterwards. */
   regulate(): void {
     this.link?.setPaused(this.link.isReady && this.isClientSlow);
+  }
+
+  /**
+   * Closes the client after an allocation failure, and throws any other error. The queue may end in a partial request,
+   * which must never reach the leader.
+   */
+  closeOutOfMemory(error: unknown): void {
+    if (!isAllocationFailure(error)) throw error;
+    this.worker.control.logAt(
+      'warning',
+      'Closing a client: the system has no memory to pass its request to the leader',
+    );
+    this.session.peer?.close();
   }
 
   closeLink(): void {

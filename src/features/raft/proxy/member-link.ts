@@ -3,6 +3,7 @@
 import type net from 'node:net';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
@@ -139,7 +140,7 @@ export class MemberLink {
       return !this.isClosed;
     }
     if (this.isReady && scanner.knownBytes > (this.client.peer?.outputCapacity ?? 0)) return this.closeClient();
-    if (input.buf !== null) input.append(readBuffer, 0, bytes, scanner.knownBytes);
+    if (input.buf !== null && !this.keepInput(0, bytes, scanner.knownBytes)) return false;
     const buf = input.buf ?? readBuffer;
     const end = input.buf === null ? bytes : input.end;
     let pos = input.start;
@@ -152,9 +153,21 @@ export class MemberLink {
     if (this.isClosed) return false;
     this.events.received();
     if (pos === end) input.drop();
-    else if (buf === readBuffer) input.append(buf, pos, end, 0);
+    else if (buf === readBuffer) return this.keepInput(pos, end, 0);
     else input.start = pos;
     return true;
+  }
+
+  /** Keeps readBuffer[start, end). If the memory is refused, it closes the link and the client, and returns false. */
+  private keepInput(start: number, end: number, frameBytes: number): boolean {
+    try {
+      this.input.append(readBuffer, start, end, frameBytes);
+      return true;
+    } catch (error) {
+      if (!isAllocationFailure(error)) throw error;
+      this.worker.control.logAt('warning', 'The system has no memory for a reply of another member');
+      return this.closeClient();
+    }
   }
 
   private onReply(buf: Buffer, start: number, end: number): void {

@@ -2,6 +2,8 @@
  * The requests of a client that have no reply yet, oldest first. A request is a command with its steps, or a whole
  * transaction.
  */
+
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Args } from '../../../resp/args.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { InputBuffers } from '../../../server/net/input-buffers.ts';
@@ -87,7 +89,7 @@ export class RequestQueue {
   /** Returns a copy of the unsent requests, which count as sent from now on. */
   takeUnsent(): Buffer {
     const { buf, start, end } = this.frames;
-    const unsent = Buffer.from(buf!.subarray(start + this.sentBytes, end));
+    const unsent = copyOf(buf!, start + this.sentBytes, end);
     this.sent = this.count;
     this.sentBytes = this.bytes;
     return unsent;

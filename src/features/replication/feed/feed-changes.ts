@@ -3,6 +3,7 @@
  * them.
  */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
@@ -30,7 +31,7 @@ export class FeedChanges {
     const args = unwrapRecord(record, this.unwrapped) ? this.unwrapped : record;
     const command = this.commands.lookupOwn(args);
     if (command !== null && NO_CHANGES.has(command.fullName)) return false;
-    if (args.count > this.keys.length) this.keys = new Int32Array(args.count);
+    if (args.count > this.keys.length) this.keys = newArray(Int32Array, args.count);
     const { keys } = this;
     // A script, which old masters send, may change keys that it does not name.
     const namesKeys = command !== null && !command.isScript && command.arityFits(args.count);

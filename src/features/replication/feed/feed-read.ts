@@ -5,6 +5,8 @@
  * Invariant 2: the position moves over whole transactions only.
  */
 
+import { ERR } from '../../../engine/api/errors.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -77,10 +79,20 @@ export class FeedRead {
     this.id = history.id;
     this.head = history.head;
     if (this.offset === this.head) return false;
-    const error = this.checkPosition() ?? this.collect();
+    const error = this.readRecords();
     // A full synchronization may have replaced the bytes meanwhile.
     this.error = this.isIn(this.log.history()) ? error : FEED_ERROR.unknown;
     return this.error !== null || this.entries.length > 0 || this.offset < this.head;
+  }
+
+  /** Returns the error, or null. A waiting read runs outside any command, so nobody else would catch a refusal. */
+  private readRecords(): string | null {
+    try {
+      return this.checkPosition() ?? this.collect();
+    } catch (error) {
+      if (!isAllocationFailure(error)) throw error;
+      return ERR.NO_BUFFER;
+    }
   }
 
   private isIn({ id, secondId, secondOffset }: KeptHistory): boolean {

@@ -47,7 +47,7 @@ export class ApplyErrors {
   }
 
   /** Begins the state at the present offset, unless errors are ignored. `reason` is one line for INFO and the log. */
-  report(reason: string): void {
+  report(reason: string, advice = ADVICE): void {
     if (this.areIgnored) return;
     const { replication, settings, access, control } = this.worker;
     const { applyError } = replication;
@@ -55,7 +55,7 @@ export class ApplyErrors {
     applyError.set(reason, Math.max(replication.headNow(), applyError.exists ? applyError.offset : 0));
     refuseStaleReads(settings, access, replication);
     replication.link.news.recordApplyError(applyError.text);
-    control.logAt('warning', `Replication has stopped: ${applyError.text}. ${ADVICE}`);
+    control.logAt('warning', `Replication has stopped: ${applyError.text}. ${advice}`);
     const content = Buffer.from(`${applyError.offset} ${applyError.text}\n`, 'latin1');
     this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
   }

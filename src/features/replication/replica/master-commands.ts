@@ -150,7 +150,7 @@ export class MasterCommands implements OwingClient {
    * sets `stop`.
    */
   run(input: Buffer, endMs: number): number {
-    const { executor, session } = this.deps;
+    const { executor, session, log, reply } = this.deps;
     const { ctx } = executor;
     this.pos = 0;
     this.endMs = endMs;
@@ -159,10 +159,19 @@ export class MasterCommands implements OwingClient {
     ctx.reads?.begin(session, false);
     this.leavePriority();
     this.errors.areIgnored = this.deps.ignoresErrors();
-    this.stop = this.runInput(input);
-    this.applier.endTurn();
+    const mark = reply.mark();
+    try {
+      this.stop = this.runInput(input);
+    } catch (error) {
+      // The command has not run, so it must not reach the stream.
+      log.owed.clear();
+      reply.rewind(mark);
+      throw error;
+    } finally {
+      this.applier.endTurn();
+      this.pipeline.dropLongBuffers();
+    }
     this.errors.report(this.deps.failed);
-    this.pipeline.dropLongBuffers();
     return this.pos;
   }
 

@@ -10,7 +10,10 @@
  * Invariant: there is no new connection while the acceptor loads a snapshot, because the offset to continue from is not
  * known yet.
  */
+
+import { heldByMe } from '../../../../native-free-shm/sync/latch-watch.ts';
 import type { Timer } from '../../../env/host.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { FAILOVER, LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { SyncFailure, SyncSource } from '../sync-messages.ts';
@@ -22,6 +25,8 @@ import { refuseStaleReads } from './role-switch.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
 
+const NO_MEMORY = 'the system has no memory for a command of the master';
+const NO_MEMORY_ADVICE = 'This replica keeps trying, and cannot be elected until it succeeds.';
 const RETRY_MS = 1000;
 /**
  * The max number of immediate retries per second. A master that closes every connection must not keep the replica busy.
@@ -102,15 +107,16 @@ export class MasterLink {
   }
 
   /**
-   * Runs `work`, and ends the connection on a LinkError. After REPLICAOF on any thread it does nothing, because
-   * `follow` comes soon.
+   * Runs `work`, and ends the connection on a LinkError or a refused buffer. After REPLICAOF on any thread it does
+   * nothing, because `follow` comes soon.
    */
   private attempt(work: () => void): void {
     try {
       if (this.worker.replication.link.state !== LINK.none) work();
     } catch (error) {
-      if (!(error instanceof LinkError)) throw error;
-      this.fail(error.message, false);
+      if (error instanceof LinkError) this.fail(error.message, false);
+      else if (isAllocationFailure(error) && heldByMe(this.worker.access.latches) < 0) this.failOutOfMemory();
+      else throw error;
     }
   }
 
@@ -137,6 +143,7 @@ export class MasterLink {
           this.continue();
         },
         lost: (reason) => this.lost(reason),
+        outOfMemory: () => this.failOutOfMemory(),
       });
     });
   }
@@ -170,6 +177,16 @@ export class MasterLink {
     if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
       control.send({ kind: 'handed-over', errorText: reason });
     else this.reconnect(retriesAtOnce);
+  }
+
+  /**
+   * Ends the connection; the next one asks for the same commands again. Each attempt has the link up for a moment, so
+   * the apply error shows the state until the replica has passed this offset.
+   */
+  private failOutOfMemory(): void {
+    if (this.phase.name === 'online' && this.worker.replication.follows)
+      this.applyErrors.report(NO_MEMORY, NO_MEMORY_ADVICE);
+    this.fail(NO_MEMORY, false);
   }
 
   private reconnect(atOnce: boolean): void {

@@ -2,6 +2,7 @@
 
 import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
@@ -26,6 +27,8 @@ export interface SocketEvents {
   connected(): void;
   received(): void;
   lost(reason: string): void;
+  /** Input was dropped because the system refused the memory. The callback must close the socket. */
+  outOfMemory(): void;
 }
 
 /** Keeps its input until `use`. The result of `unread` is a view, which is valid until `use` or the next read. */
@@ -44,7 +47,13 @@ export class MasterSocket {
       if (this.isClosed) return false;
       counters[COUNTER.netInputBytes] += bytes;
       counters[COUNTER.replicationInputBytes] += bytes;
-      this.input.append(buffer, 0, bytes, this.frameBytes);
+      try {
+        this.input.append(buffer, 0, bytes, this.frameBytes);
+      } catch (error) {
+        if (!isAllocationFailure(error)) throw error;
+        events.outOfMemory();
+        return false;
+      }
       events.received();
       return true;
     }, false);

@@ -4,7 +4,7 @@
  */
 
 import { BroadcastPipe } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
-import { isSystemError } from '../../../env/thrown.ts';
+import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
 import { DamageError, UnknownDataError } from '../../../storage/files/damage.ts';
 import type { SumShare } from '../../../storage/files/rdb/rdb-input.ts';
 import {
@@ -49,6 +49,7 @@ export function* syncLoadSteps(source: SyncSource, given: SyncLoadDeps): LoadSte
     const steps = typeof source === 'string' ? rdbLoadSteps(source, deps) : pipeSteps(new BroadcastPipe(source), deps);
     return { loaded: yield* steps, libraries };
   } catch (error) {
+    if (isAllocationFailure(error)) return { errorText: 'the system has no memory for a value', cause: 'other' };
     const isKnown = error instanceof DamageError || error instanceof FileTooLargeError;
     if (!isKnown && !isSystemError(error)) throw error;
     return { errorText: error.message, cause: causeOf(error) };

@@ -1,4 +1,6 @@
 /** Reads an RDB file piece by piece. */
+
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { RdbInput, SIGNATURE_BYTES, type SumShare } from './rdb-input.ts';
 
@@ -38,7 +40,7 @@ export class RdbFileReader extends RdbInput {
     if (this.offset + bytes > this.size) throw this.damage('unexpected end');
     const isKept = this.beforeMove?.() ?? false;
     if (!isKept && bytes <= this.buf.length) this.moveTo(this.buf);
-    else this.moveTo(Buffer.allocUnsafeSlow((bytes > READ_BYTES ? bytes : 0) + READ_BYTES));
+    else this.moveTo(newBuffer((bytes > READ_BYTES ? bytes : 0) + READ_BYTES));
     const { buf, end, offset } = this;
     const want = Math.min(buf.length, this.size - offset) - end;
     this.end += readFully(this.files, this.fd, buf.subarray(end), want, offset + end);

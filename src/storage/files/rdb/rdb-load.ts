@@ -5,6 +5,7 @@
  */
 
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Files } from '../../../env/files.ts';
 import { skipRdbValue } from '../../keyspace/data-type-table.ts';
@@ -322,7 +323,7 @@ class RdbLoad extends RdbWalk {
   protected override entry(rdbType: number): void {
     const { reader, deps } = this;
     const length = reader.sEnd - reader.sStart;
-    if (this.key.length < length) this.key = Buffer.alloc(length * 2);
+    if (this.key.length < length) this.key = newBuffer(length * 2);
     reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);
     const shard = this.shardOfSlot[slotOf(this.key, 0, length)];
     this.plan.met[shard] = 1;

@@ -4,6 +4,7 @@
  */
 
 import { type BroadcastPipe, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { DamageError } from '../damage.ts';
 import { NOT_YET, RdbInput, type SumShare } from './rdb-input.ts';
 
@@ -98,7 +99,7 @@ export class RdbPipeReader extends RdbInput {
     if (left >= this.maxEntryBytes) throw new EntryTooLargeError(this.offset, this.maxEntryBytes);
     this.isStarved = false;
     this.wanted = Math.min(left * 2 + 1, this.maxEntryBytes);
-    this.moveTo(this.wanted > this.buf.length ? Buffer.allocUnsafeSlow(this.wanted) : this.buf);
+    this.moveTo(this.wanted > this.buf.length ? newBuffer(this.wanted) : this.buf);
   }
 
   /**

@@ -2,6 +2,8 @@
  * A glob pattern to match many texts, as KEYS does. A client may send a pattern of megabytes: `[aaaa…]`, or a million
  * stars. Matching would read it again for each byte of each key, so a long pattern is shortened first.
  */
+
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import { globMatch } from './glob.ts';
 
 const STAR = 0x2a;
@@ -41,7 +43,7 @@ export class GlobPattern {
 
 /** Returns a pattern that matches the same texts, without repeated stars and repeated members of classes. */
 function shortened(pattern: Uint8Array): Uint8Array {
-  const out = new Uint8Array(pattern.length);
+  const out = newArray(Uint8Array, pattern.length);
   let length = 0;
   for (let p = 0; p < pattern.length; ) {
     const from = p;

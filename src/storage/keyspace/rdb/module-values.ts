@@ -3,6 +3,9 @@
  *
  *   | module id | parts, each with its kind (MODULE_PART) before it | end mark |
  */
+
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { DataType, ValueSink } from '../data-type.ts';
@@ -63,8 +66,8 @@ export function* readStringPart(from: RdbReader, maxBytes: number): Generator<vo
   };
   expectPart(from, 'string');
   let long: Buffer | null = null;
-  yield* from.stringInParts((bytes) => (long = Buffer.allocUnsafeSlow(checked(bytes))));
-  return long ?? Buffer.from(from.sBuf.subarray(from.sStart, from.sStart + checked(from.sEnd - from.sStart)));
+  yield* from.stringInParts((bytes) => (long = newBuffer(checked(bytes))));
+  return long ?? copyOf(from.sBuf, from.sStart, from.sStart + checked(from.sEnd - from.sStart));
 }
 
 /**

@@ -8,6 +8,8 @@
  *     in a listpack           listpack of field, value, expiry time (0 = none)
  *   Valkey 9                  count | per field: field | value | expiry time (8 bytes, -1 = none)
  */
+
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import type { CompactList } from '../../types/encodings/compact-list.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -129,9 +131,9 @@ export function readPairs(
 
 function readZip(ks: Keyspace, walk: ZipWalk, reserve: (bytes: number) => void): void {
   while (walk.next()) {
-    const field = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
+    const field = copyOf(walk.vBuf, walk.vStart, walk.vEnd);
     if (!walk.next()) throw new DamagedRdbError('a field without a value');
-    const value = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
+    const value = copyOf(walk.vBuf, walk.vStart, walk.vEnd);
     add(ks, field, 0, field.length, value, 0, value.length, reserve);
   }
 }
@@ -156,7 +158,7 @@ function readList(ks: Keyspace, source: number, isTimed: boolean, reserve: (byte
 /** Returns a copy of the element: the text of an integer is only valid for a few reads. */
 function elementOf(list: CompactList, source: number, at: number): Buffer {
   list.read(source, at);
-  return Buffer.from(list.vBuf.subarray(list.vStart, list.vEnd));
+  return copyOf(list.vBuf, list.vStart, list.vEnd);
 }
 
 function add(

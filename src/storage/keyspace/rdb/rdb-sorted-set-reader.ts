@@ -1,5 +1,6 @@
 /** Reads sorted sets of all RDB forms. */
 
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { parseFloatStrict } from '../../../resp/numbers.ts';
 import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -75,7 +76,7 @@ export function readSortedSetListpack(sink: ValueSink, from: RdbReader): void {
       list.read(source, at);
       const score = parseFloatStrict(list.vBuf, list.vStart, list.vEnd);
       list.read(source, member);
-      const copy = Buffer.from(list.vBuf.subarray(list.vStart, list.vEnd));
+      const copy = copyOf(list.vBuf, list.vStart, list.vEnd);
       addListed(sink, copy, score);
     }
   } finally {
@@ -90,7 +91,7 @@ export function readSortedSetZiplist(sink: ValueSink, from: RdbReader): void {
   openSortedSet(sink, 1);
   let any = false;
   for (; walk.next(); any = true) {
-    const member = Buffer.from(walk.vBuf.subarray(walk.vStart, walk.vEnd));
+    const member = copyOf(walk.vBuf, walk.vStart, walk.vEnd);
     if (!walk.next()) throw new DamagedRdbError('a member without a score');
     addListed(sink, member, parseFloatStrict(walk.vBuf, walk.vStart, walk.vEnd));
   }

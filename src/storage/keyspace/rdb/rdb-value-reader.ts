@@ -4,6 +4,7 @@
  * freed.
  */
 
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { DataType, Structure, ValueSink } from '../data-type.ts';
 import { dataTypeReading } from '../data-type-table.ts';
@@ -117,7 +118,7 @@ export class RdbValueReader implements ValueSink {
 
   private failure(error: unknown): number {
     this.drop();
-    if (error instanceof OutOfMemoryError) return READ.outOfMemory;
+    if (error instanceof OutOfMemoryError || isAllocationFailure(error)) return READ.outOfMemory;
     if (!(error instanceof DamagedRdbError)) throw error;
     this.damage = error;
     return error instanceof EmptyValueError ? READ.empty : READ.damaged;

@@ -2,6 +2,8 @@
  * Reads the format of RDB files (layout: rdb-writer.ts). Invalid data throws a DamagedRdbError. No length is trusted
  * before the bytes are known to exist.
  */
+
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { writeInteger } from '../../../resp/numbers.ts';
 import { LzfExpansion, lzfExpand } from './lzf.ts';
 
@@ -156,7 +158,7 @@ export class RdbReader {
     const packed = this.length();
     const length = this.length();
     this.needPacked(packed, length);
-    if (this.expanded.length < length) this.expanded = Buffer.allocUnsafeSlow(length);
+    if (this.expanded.length < length) this.expanded = newBuffer(length);
     if (!lzfExpand(this.buf, this.pos, this.pos + packed, this.expanded, length))
       throw new DamagedRdbError('a packed string is damaged');
     this.pos += packed;
@@ -225,7 +227,7 @@ export class RdbReader {
   heldString(): void {
     this.string();
     const length = this.sEnd - this.sStart;
-    if (this.held.length < length) this.held = Buffer.allocUnsafeSlow(Math.max(length, 256));
+    if (this.held.length < length) this.held = newBuffer(Math.max(length, 256));
     this.sBuf.copy(this.held, 0, this.sStart, this.sEnd);
     this.sBuf = this.held;
     this.sStart = 0;

@@ -5,6 +5,8 @@
  *   length   00LLLLLL | 01LLLLLL LLLLLLLL | 0x80 and 4 bytes, big-endian | 0x81 and 8 bytes, big-endian
  *   string   length and bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 (little-endian) | 0xc3 compressed length, length, LZF bytes
  */
+
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { Crc64 } from './crc64.ts';
 import { lzfCompress } from './lzf.ts';
@@ -30,7 +32,7 @@ export class RdbWriter {
   private readonly allocate: (bytes: number) => Buffer;
 
   /** `allocate` returns a larger buffer for the output. */
-  constructor(allocate = (bytes: number): Buffer => Buffer.allocUnsafeSlow(bytes)) {
+  constructor(allocate = (bytes: number): Buffer => newBuffer(bytes)) {
     this.allocate = allocate;
   }
 
@@ -134,7 +136,7 @@ export class RdbWriter {
 
   private packedString(bytes: Buffer, start: number, end: number): boolean {
     const length = end - start;
-    if (this.packed.length < length) this.packed = Buffer.allocUnsafeSlow(length + (length >> 2));
+    if (this.packed.length < length) this.packed = newBuffer(length + (length >> 2));
     const packedBytes = lzfCompress(bytes, start, end, this.packed.subarray(0, length - 4));
     if (packedBytes === 0) return false;
     this.byte(PACKED);

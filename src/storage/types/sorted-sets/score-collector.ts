@@ -9,7 +9,7 @@
  */
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newArray, newBuffer } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { compareBytes } from './score-range.ts';
 
@@ -119,17 +119,19 @@ export class ScoreCollector {
   private resizeIndex(elements: number): void {
     const { hashes } = this;
     const kept = Math.min(this.indexed, elements);
-    this.hashes = new Int32Array(elements);
-    this.slots = new Int32Array(elements * 2);
+    [this.hashes, this.slots] = [newArray(Int32Array, elements), newArray(Int32Array, elements * 2)];
     this.hashes.set(hashes.subarray(0, kept));
     for (let i = 0; i < kept; i++) this.occupy(hashes[i], i);
   }
 
   private resize(elements: number): void {
     const { scores, starts, lengths, count } = this;
-    this.scores = new Float64Array(elements);
-    this.starts = new Float64Array(elements);
-    this.lengths = new Int32Array(elements);
+    // One assignment keeps the arrays equally long if an allocation is refused.
+    [this.scores, this.starts, this.lengths] = [
+      newArray(Float64Array, elements),
+      newArray(Float64Array, elements),
+      newArray(Int32Array, elements),
+    ];
     this.scores.set(scores.subarray(0, count));
     this.starts.set(starts.subarray(0, count));
     this.lengths.set(lengths.subarray(0, count));
@@ -164,7 +166,7 @@ export class ScoreCollector {
 
   /** Puts the numbers of all elements into `order`, in the order in which they were added. */
   inGivenOrder(): Uint32Array {
-    const order = new Uint32Array(this.count);
+    const order = newArray(Uint32Array, this.count);
     for (let i = 0; i < order.length; i++) order[i] = i;
     this.order = order;
     return order;

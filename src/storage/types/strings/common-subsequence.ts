@@ -5,6 +5,8 @@
  * Keeps only one row, and, if the parts are needed, one bit per cell: which neighbour was longer.
  */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
+
 export interface ByteRange {
   buf: Buffer;
   start: number;
@@ -14,7 +16,7 @@ export interface ByteRange {
 /** Returns the length of the longest common subsequence. Takes O(a × b) time and O(b) memory. */
 export function commonLength(a: ByteRange, b: ByteRange): number {
   const width = b.end - b.start;
-  const row = new Uint32Array(width + 1);
+  const row = newArray(Uint32Array, width + 1);
   for (let i = a.start; i < a.end; i++) fillRow(row, a.buf[i], b, width);
   return row[width];
 }
@@ -68,8 +70,8 @@ export function commonRuns(a: ByteRange, b: ByteRange): CommonRuns {
   const height = a.end - a.start;
   const width = b.end - b.start;
   const rowBytes = (width >> 3) + 1;
-  const up = new Uint8Array(rowBytes * height);
-  const row = new Uint32Array(width + 1);
+  const up = newArray(Uint8Array, rowBytes * height);
+  const row = newArray(Uint32Array, width + 1);
   for (let i = 0; i < height; i++) fillRowAndBits(row, a.buf[a.start + i], b, width, up, rowBytes * i);
   return { length: row[width], runs: readRuns(a, b, up, rowBytes) };
 }
