@@ -1,0 +1,49 @@
+/**
+ * Finds allocations that do not ask the system for room first (rule "check before allocating"). Node.js ends a worker
+ * whose allocation fails, so a size that a client decides needs an allocator of native-free-shm/system-room.ts.
+ */
+import { codeOf, type Source } from './house-rules.ts';
+
+const SERVER_CODE = /^(native-free-shm\/(?!system-room)|workers\/|src\/(?!tools\/|.*\/dashboard\/page\/))/;
+const ALLOCATOR = /\b(?:Buffer\.(?:alloc\w*|concat|from)|new (?:\w+\d+Array|ArrayBuffer))(?=\()/g;
+/** Numbers, constants, and counts that have a small maximum. */
+const FIXED_TERM =
+  /\b(\d\w*|[A-Z][A-Z\d_]+(\.\w+)?|(\w+\.)*(shards|workers|dimensions|(journals|spaces|regions|commands)\.length))\b/g;
+/** The names of existing memory. A typed array over such memory is a view, and allocates nothing. */
+const MEMORY =
+  /^new (Shared)?ArrayBuffer\(|^(\w+\.)*(buffer|control|process|saves|doorbell|(memory|shared|slot)(\.(?!length)\w+)?)$/;
+
+/** Returns the arguments of the call whose opening parenthesis is at `open`. */
+function argumentsAt(code: string, open: number): string[] {
+  const found = [''];
+  for (let at = open + 1, depth = 0; at < code.length; at++) {
+    if ('([{'.includes(code[at])) depth++;
+    if (')]}'.includes(code[at]) && depth-- === 0) break;
+    if (code[at] === ',' && depth === 0) found.push('');
+    else found[found.length - 1] += code[at];
+  }
+  return found.map((text) => text.trim()).filter((text) => text !== '');
+}
+
+function isFixed(size: string): boolean {
+  if (/^Math\.min\([^()]*\)$/.test(size)) return argumentsAt(size, size.indexOf('(')).some(isFixed);
+  return !/[a-z]/i.test(size.replace(FIXED_TERM, ''));
+}
+
+function isUnchecked(allocator: string, [size = '0', offset]: string[]): boolean {
+  // Without types, only the copy of a range can be told from a view or from a string, which the heap budget bounds.
+  if (allocator === 'Buffer.from') return /\.(subarray|bytes)\(/.test(size);
+  if (allocator.endsWith('Array') && (offset !== undefined || MEMORY.test(size))) return false;
+  return !isFixed(size);
+}
+
+/** Returns the unchecked allocations of variable size in the server's code, each as `path:line: call`. */
+export function uncheckedAllocations({ path, text }: Source): string[] {
+  if (!SERVER_CODE.test(path)) return [];
+  const code = codeOf(text);
+  return [...code.matchAll(ALLOCATOR)].flatMap(({ 0: allocator, index }) => {
+    const args = argumentsAt(code, index + allocator.length);
+    if (!isUnchecked(allocator, args)) return [];
+    return `${path}:${code.slice(0, index).split('\n').length}: ${allocator}(${args[0]})`;
+  });
+}
