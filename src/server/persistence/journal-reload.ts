@@ -100,7 +100,8 @@ export async function replayOpenJournals(
   memory: JournalMemory,
   loaders: Loaders,
 ): Promise<void> {
-  writeOutJournals(memory);
+  if (!writeOutJournals(memory))
+    loaders.log.line('warning', 'The journal cannot be written, so the reloaded data lacks the latest changes');
   const files = currentFiles(dataSetLocation(settings), memory, true);
   await empty(loaders.access);
   await replayShards(files, loaders);

@@ -21,6 +21,7 @@ import {
   latchFor,
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../../storage/shard/waiter-queues.ts';
@@ -454,7 +455,12 @@ export class BlockedClients implements WaitingClients {
     if (wrote) executor.batch.replies?.recordServed(session, shards);
     const kept = reply.resp;
     reply.resp = session.resp;
-    write(reply);
+    try {
+      write(reply);
+    } catch (error) {
+      if (!isAllocationFailure(error)) throw error;
+      reply.cut(1);
+    }
     timing.endUnblocked(command, args, ranMs, session, reply.pos - start);
     replies.finish(session, command, start);
     reply.resp = kept;

@@ -170,7 +170,10 @@ export class ClusterThread implements SocketOwner {
         return this.save(output.config);
       case 'deliver':
         if (!this.messages.deliver(output.publication))
-          this.log('warning', 'A message from another node is too long for the subscribers of this one');
+          this.log(
+            'warning',
+            'A message from another node is too long for the subscribers of this one, or for its memory',
+          );
         return;
       case 'log':
         return this.log(output.level, output.text);
