@@ -2,13 +2,12 @@
  * Servers commit memory as they need it, and live when the system refuses more. Like Windows, `prlimit --data` counts
  * what may be written, whether it has been or not.
  */
-import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { bundleLibrary } from '../../../build/cached-build.ts';
 import { startInThisThread } from '../../../src/embedded/embedded-server.ts';
 import { describeWith } from '../../support/describe-with.ts';
+import { allowMore } from '../../support/memory-limit.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
@@ -33,12 +32,6 @@ async function start(options: Options = {}, limits: string[] = []): Promise<Serv
   });
   onTestFailed(() => console.log(server.log()));
   return server;
-}
-
-/** Lets the process commit `bytes` more than it has now. */
-function allowMore({ pid }: ServerProcess, bytes: number): void {
-  const committed = Number(/VmData:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))![1]) * 1024;
-  execFileSync('prlimit', ['--pid', String(pid), `--data=${bytes === Infinity ? 'unlimited' : committed + bytes}:`]);
 }
 
 const textOf = (n: number): string => `${n} `.padEnd(20_000, `${n} `);

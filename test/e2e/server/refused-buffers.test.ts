@@ -1,0 +1,96 @@
+/** A buffer that the system refuses ends one command or one connection, visibly. It never leaves a gap in a stream. */
+import { afterEach, expect, onTestFailed, test } from 'vitest';
+import { describeWith } from '../../support/describe-with.ts';
+import { freePort } from '../../support/free-port.ts';
+import { allowMore } from '../../support/memory-limit.ts';
+import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { errorLike, PATIENT } from '../raft/client-group.ts';
+import { ask, RaftGroup } from '../raft/raft-group.ts';
+
+const MIB = 2 ** 20;
+/** With this much room, every buffer of 8 MiB or more is refused. */
+const ROOM_BYTES = 40 * MIB;
+const OOM = errorLike(/^OOM /);
+/** A value whose bytes are commands. */
+const HOSTILE = Buffer.alloc(20 * MIB, frame(['SET', 'injected', 'yes']));
+const servers = new ServerGroup();
+const group = new RaftGroup();
+afterEach(() => Promise.all([servers.removeAll(), group.removeAll()]));
+
+async function start(options: Options = {}) {
+  const server = await servers.start({
+    command: SKEIN,
+    options: { appendonly: 'no', 'repl-diskless-sync-delay': 0, ...options },
+    skeinOptions: { workers: 1, shards: 2, 'enable-debug-command': 'yes' },
+  });
+  onTestFailed(() => console.log(server.log()));
+  return { server, client: await server.connect() };
+}
+
+const info = async (client: RespClient): Promise<string> => String(await client.must('INFO', 'replication'));
+
+describeWith(['prlimit'], 'without memory', () => {
+  const transaction = [['MULTI'], ...new Array(200).fill(['APPEND', 'long', HOSTILE.subarray(0, 100_000)]), ['EXEC']];
+
+  test.each<[string, Command[], string]>([
+    ['a long value', [['SET', 'long', HOSTILE]], '64mb'],
+    ['a long transaction', transaction, '64mb'],
+    ['a value that has left the backlog', [['SET', 'long', HOSTILE]], '1mb'],
+  ])('a replica ends its link at %s, says why, and syncs again', async (_, commands, backlog) => {
+    const master = await start({ 'repl-backlog-size': backlog });
+    const httpPort = await freePort();
+    const { server, client } = await start({ replicaof: ['127.0.0.1', master.server.port], 'http-port': httpPort });
+    const readiness = async () => (await fetch(`http://127.0.0.1:${httpPort}/readyz`)).text();
+    await master.client.must('INCR', 'n');
+    await master.client.must('WAIT', 1, 0);
+    allowMore(server, ROOM_BYTES);
+    await master.client.pipeline([['INCR', 'n'], ...commands, ['INCR', 'n']]);
+    const failures = /(Connection with master lost|Sync with master failed): .*memory/g;
+    await waitUntil('two attempts', () => [...server.log().matchAll(failures)].length >= 2);
+    expect(await info(client)).toMatch(/master_apply_error:.*memory/);
+    expect(await readiness()).toContain('replica-stopped');
+
+    allowMore(server, Infinity);
+    await master.client.must('WAIT', 1, 0);
+    expect(await client.must('MGET', 'n', 'injected')).toEqual(['3', null]);
+    expect(await client.must('DEBUG', 'DIGEST')).toBe(await master.client.must('DEBUG', 'DIGEST'));
+    expect(await readiness()).toBe('ok\n');
+  });
+
+  test('a Raft follower closes a client whose request or reply it cannot pass on', async () => {
+    const leader = await group.add(PATIENT);
+    const follower = await group.add(PATIENT);
+    await group.untilVoters(2);
+    await ask(leader, 'SETRANGE', 'zeros', 20 * MIB, 'x');
+    await group.untilApplied();
+    const writer = await follower.connect();
+    await writer.pipeline(transaction.slice(0, -1));
+    allowMore(follower, ROOM_BYTES);
+    await expect(writer.call('EXEC')).rejects.toThrow();
+    await expect((await follower.connect()).call('GETDEL', 'zeros')).rejects.toThrow();
+    await waitUntil('both warnings', () =>
+      /no memory to pass its request.*no memory for a reply/s.test(follower.log()),
+    );
+    expect(await ask(follower, 'EXISTS', 'long', 'injected')).toBe(0);
+  });
+
+  test('commands that need a long buffer get OOM, and the keys stay', async () => {
+    const [{ server, client }, target] = await Promise.all([start(), start()]);
+    await client.must('SETRANGE', 'long', 100 * MIB, 'x');
+    allowMore(server, ROOM_BYTES);
+    expect(await client.call('DUMP', 'long')).toEqual(OOM);
+    expect(await client.call('MIGRATE', '127.0.0.1', target.server.port, 'long', 0, 600_000)).toEqual(OOM);
+    const replies = await client.pipeline(transaction);
+    expect(replies).toContainEqual(OOM);
+    expect(replies.at(-1)).toEqual(errorLike(/^EXECABORT/));
+    expect(await client.must('STRLEN', 'long')).toBe(100 * MIB + 1);
+  });
+});
+
+test('REPLICAOF refuses a host that does not fit into the settings', async () => {
+  const { client } = await start();
+  expect(await client.call('REPLICAOF', 'h'.repeat(MIB), 1)).toEqual(errorLike(/Invalid master host/));
+});

@@ -1,0 +1,41 @@
+import { Socket } from 'node:net';
+import { afterEach, expect, test, vi } from 'vitest';
+import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
+import { PacketSocket } from '../../../../src/features/cluster/node/packet-socket.ts';
+import { ImportFrames } from '../../../../src/features/cluster/slot-migration/import-frames.ts';
+import { MigrationError } from '../../../../src/features/cluster/slot-migration/migration-job.ts';
+import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
+import { PendingPushes } from '../../../../src/server/net/pending-pushes.ts';
+
+const BYTES = Buffer.alloc(2 ** 20);
+afterEach(() => vi.restoreAllMocks());
+
+function refuseNext(allocator: 'allocUnsafe' | 'allocUnsafeSlow'): void {
+  vi.spyOn(Buffer, allocator).mockImplementationOnce(() => {
+    throw new RangeError('Array buffer allocation failed');
+  });
+}
+
+test('a refused push cuts the output, even if later pushes would fit', () => {
+  const [pushes, reply] = [new PendingPushes(), new ReplyWriter()];
+  refuseNext('allocUnsafe');
+  pushes.add(BYTES, 0, 100, -1);
+  pushes.add(BYTES, 0, 10, -1);
+  pushes.moveTo(reply, new BatchEffects(1));
+  expect(reply.isCut).toBe(true);
+});
+
+test('a refused packet ends the link of the cluster bus', async () => {
+  const { promise, resolve: onEnd } = Promise.withResolvers<string>();
+  const { socket } = new PacketSocket(new Socket(), { onPacket() {}, onEnd, knows: () => true });
+  socket.emit('data', Buffer.from('RC'));
+  refuseNext('allocUnsafe');
+  socket.emit('data', BYTES);
+  expect(await promise).toMatch(/no memory/);
+});
+
+test('a refused record fails the slot migration', () => {
+  const frames = new ImportFrames();
+  refuseNext('allocUnsafeSlow');
+  expect(() => frames.add(BYTES)).toThrow(MigrationError);
+});
