@@ -21,6 +21,7 @@ import {
   latchFor,
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../../storage/shard/waiter-queues.ts';
@@ -144,6 +145,8 @@ export class BlockedClients implements WaitingClients {
     timeoutMs: number,
     runsAgain: boolean,
   ): boolean {
+    // The copy can be refused, so it comes before the client is in any queue.
+    const ownArgs = args.copyOwned();
     const ticket = this.clients.newClaimTicket(session.record);
     const requests: ShardRequest[] = [];
     const who = this.requestOf(ctx, session, ticket);
@@ -153,7 +156,7 @@ export class BlockedClients implements WaitingClients {
       for (const { shard, request } of requests) this.queues[shard].drop(request);
       return false;
     }
-    this.enter(session, args.copyOwned(), ticket, requests, timeoutMs, nothing, null, runsAgain);
+    this.enter(session, ownArgs, ticket, requests, timeoutMs, nothing, null, runsAgain);
     return true;
   }
 
@@ -452,7 +455,12 @@ export class BlockedClients implements WaitingClients {
     if (wrote) executor.batch.replies?.recordServed(session, shards);
     const kept = reply.resp;
     reply.resp = session.resp;
-    write(reply);
+    try {
+      write(reply);
+    } catch (error) {
+      if (!isAllocationFailure(error)) throw error;
+      reply.cut(1);
+    }
     timing.endUnblocked(command, args, ranMs, session, reply.pos - start);
     replies.finish(session, command, start);
     reply.resp = kept;

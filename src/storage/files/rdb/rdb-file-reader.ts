@@ -1,4 +1,6 @@
 /** Reads an RDB file piece by piece. */
+
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { RdbInput, SIGNATURE_BYTES, type SumShare } from './rdb-input.ts';
 
@@ -12,7 +14,7 @@ export class RdbFileReader extends RdbInput {
 
   /** Opens the file and reads its signature. Throws DamageError and system errors. */
   constructor(files: Files, path: string, share: SumShare = WHOLE) {
-    super(path, Buffer.alloc(files.readAheadBytes), share);
+    super(path, newBuffer(files.readAheadBytes), share);
     this.files = files;
     this.fd = files.open(path, OPEN.read);
     try {
@@ -38,7 +40,7 @@ export class RdbFileReader extends RdbInput {
     const isKept = this.beforeMove?.() ?? false;
     const { readAheadBytes } = this.files;
     const capacity = (bytes > readAheadBytes ? bytes : 0) + readAheadBytes;
-    this.moveTo(!isKept && bytes <= this.buf.length ? this.buf : Buffer.allocUnsafeSlow(capacity));
+    this.moveTo(!isKept && bytes <= this.buf.length ? this.buf : newBuffer(capacity));
     const { buf, end, offset } = this;
     const want = Math.min(capacity, buf.length, this.size - offset) - end;
     this.end += readFully(this.files, this.fd, buf.subarray(end), want, offset + end);

@@ -2,6 +2,8 @@
  * Reads the format of RDB files (layout: rdb-writer.ts). Invalid data throws a DamagedRdbError. No length is trusted
  * before the bytes are known to exist.
  */
+
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { writeInteger } from '../../../resp/numbers.ts';
 import { LzfExpansion, lzfExpand } from './lzf.ts';
 
@@ -157,7 +159,7 @@ export class RdbReader {
 
   private packedString(packed: number, length: number): void {
     this.needPacked(packed, length);
-    if (this.expanded.length < length) this.expanded = Buffer.allocUnsafeSlow(length);
+    if (this.expanded.length < length) this.expanded = newBuffer(length);
     if (!lzfExpand(this.buf, this.pos, this.pos + packed, this.expanded, length))
       throw new DamagedRdbError('a packed string is damaged');
     this.pos += packed;
@@ -223,7 +225,7 @@ export class RdbReader {
   heldString(): void {
     this.string();
     const length = this.sEnd - this.sStart;
-    if (this.held.length < length) this.held = Buffer.allocUnsafeSlow(Math.max(length, 256));
+    if (this.held.length < length) this.held = newBuffer(Math.max(length, 256));
     this.sBuf.copy(this.held, 0, this.sStart, this.sEnd);
     this.sBuf = this.held;
     this.sStart = 0;
