@@ -6,32 +6,45 @@ import type { RE2JS } from 're2js';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../json-error.ts';
 import { loadRe2 } from './load-re2.ts';
+import { PatternMatcher } from './pattern-matcher.ts';
 
 const MAX_PATTERN_BYTES = 1024;
 /** Counted repetitions multiply the size of a program, and the time to compile it. */
 const MAX_EXPANDED_BYTES = 200_000;
+/** RE2 refuses repetitions, also nested ones, that make more copies. */
+const MAX_COPIES = 1000;
 const CACHED_PATTERNS = 16;
 const WORK_PER_COMPILED_STEP = 1024;
-const WORK_PER_MATCH = 512;
-const WORK_PER_STEP = 4;
+const WORK_PER_MATCH = 64;
 
 let library: typeof RE2JS | null = null;
-const cache = new Map<string, RE2JS>();
+const cache = new Map<string, PatternMatcher>();
 
 /** Returns true if `pattern` matches somewhere in `subject`. Both are UTF-8. Throws JsonError. */
 export function matchesPattern(subject: Buffer, pattern: Buffer, budget: Budget): boolean {
   if (pattern.length > MAX_PATTERN_BYTES)
     throw new JsonError(`ERR a regular expression can have at most ${MAX_PATTERN_BYTES} bytes`);
   const source = pattern.toString();
-  const program = cache.get(source) ?? compile(source, budget);
-  budget.spend(WORK_PER_MATCH + subject.length * program.programSize() * WORK_PER_STEP);
-  return program.matcher(subject).find();
+  const matcher = cache.get(source) ?? compile(source, budget);
+  budget.spend(WORK_PER_MATCH + pattern.length);
+  return matcher.test(subject, budget);
 }
 
-function compile(source: string, budget: Budget): RE2JS {
-  let copies = 1;
-  for (const [, count] of source.matchAll(/(\d+),?\}/g)) copies = Math.min(copies * Math.max(Number(count), 1), 1000);
-  if (source.length * copies > MAX_EXPANDED_BYTES) throw new JsonError('ERR the regular expression is too large');
+/** Returns an upper bound of the pattern's length after its counted repetitions are written out. */
+function expandedLength(source: string): number {
+  let { length } = source;
+  let groupCopies = 1;
+  // A repetition copies one character or class, unless it follows a group, or an empty quotation behind a group.
+  for (const [, group, min, max] of source.matchAll(/(\)|\\E)?\{(\d+),?(\d*)\}/g)) {
+    const copies = Math.min(Math.max(Number(min), Number(max), 1), MAX_COPIES);
+    if (group === undefined) length += copies;
+    else groupCopies *= copies;
+  }
+  return Math.min(length * groupCopies, source.length * MAX_COPIES);
+}
+
+function compile(source: string, budget: Budget): PatternMatcher {
+  if (expandedLength(source) > MAX_EXPANDED_BYTES) throw new JsonError('ERR the regular expression is too large');
   library ??= loadRe2().RE2JS;
   let program: RE2JS;
   try {
@@ -41,6 +54,7 @@ function compile(source: string, budget: Budget): RE2JS {
   }
   budget.spend(program.programSize() * WORK_PER_COMPILED_STEP);
   if (cache.size === CACHED_PATTERNS) cache.clear();
-  cache.set(source, program);
-  return program;
+  const matcher = new PatternMatcher(program);
+  cache.set(source, matcher);
+  return matcher;
 }

@@ -1,0 +1,54 @@
+/** The regular expressions of JSONPath filters. */
+import { RE2JS } from 're2js';
+import { expect, test } from 'vitest';
+import { Budget, NO_SHARD_LIMITS, TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
+import { PatternMatcher } from '../../../../src/features/json/path/pattern-matcher.ts';
+import { JsonServer } from './json-server.ts';
+
+const server = new JsonServer();
+
+function filter(values: string[], pattern: string): unknown {
+  server.call('JSON.SET', 'k', '$', JSON.stringify(values));
+  return server.call('JSON.GET', 'k', `$[?@=~${JSON.stringify(pattern)}]`);
+}
+
+const pairs = (parts: string[]): string[] => parts.flatMap((first) => parts.map((second) => first + second));
+
+test('the matcher agrees with re2js', () => {
+  const atoms = String.raw`a é 😀 . (?s:.) (?i:É) (?i:k) [^a] \pL \w+ a*? (a|€|) (a*)* _{2,3} [^\s\S] ^ $ (?m:^) (?m:$) \b \B |`;
+  const subjects = pairs(['', 'a', 'aa', 'K', 'é', '€', '😀', '\n', '_', '9 ', '\0']);
+  const budget = new Budget('record', NO_SHARD_LIMITS);
+  for (const pattern of pairs(atoms.split(' ')).flatMap((pair) => [pair, `^${pair}$`])) {
+    const compiled = RE2JS.compile(pattern);
+    const matcher = new PatternMatcher(compiled);
+    const found = subjects.filter((subject) => matcher.test(Buffer.from(subject), budget));
+    expect(found, pattern).toEqual(subjects.filter((subject) => compiled.matcher(Buffer.from(subject)).find()));
+  }
+});
+
+const LOCAL = "[a-zA-Z0-9!#$%&'*+/=?^_`{|}~-]";
+const LABEL = '[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?';
+
+test.each([
+  String.raw`^[\w.%+-]{1,64}@[\w.-]{1,255}\.[a-z]{2,63}$`,
+  String.raw`(?i)[\w.%+-]{1,64}@[\w.-]{1,255}\.[a-z]{2,63}`,
+  String.raw`^(?:${LOCAL}+(?:\.${LOCAL}+)*|"[^"]{1,62}")@(?:${LABEL}(?:\.${LABEL})+|\[\d{1,3}(?:\.\d{1,3}){3}\])$`,
+])('%s finds the e-mail addresses in 300 KB', (pattern) => {
+  const values = Array.from({ length: 10_000 }, (_, i) => `first.last${i}${i % 3 ? '@' : ' '}mail.example.com`);
+  expect(filter(values, pattern)).toBe(JSON.stringify(values.filter((value) => value.includes('@'))));
+  expect(filter([values.join(' ').replaceAll('@', ' ')], pattern)).toBe('[]');
+});
+
+test('a hostile pattern ends with the budget, in one string or in many, and is usable afterwards', () => {
+  const pattern = '(x?){1000}y';
+  expect(filter(['x'.repeat(30_000)], pattern)).toBe(`-${TOO_MUCH_WORK}`);
+  expect(filter(new Array(10_000).fill(''), pattern)).toBe(`-${TOO_MUCH_WORK}`);
+  expect(filter(['xy', 'x'], pattern)).toBe('["xy"]');
+});
+
+test.each(['{1000}', '{1,1000}', '{1000,}', '(?i){1000}', '\\Q\\E{1000}'])(
+  'a long group with %s is not compiled',
+  (repeat) => {
+    expect(filter(['a'], `(${'a'.repeat(900)})${repeat}`)).toBe('-ERR the regular expression is too large');
+  },
+);
