@@ -122,6 +122,7 @@ export function queryHandlers(
       // A script has its own version of RESP, which only this writer knows.
       const call = resultOfSteps(ctx, () => querySteps(ctx, args, reply.resp, query, unknown));
       if (typeof call === 'string') reply.error(call);
+      else if (call instanceof CommandError) call.writeTo(reply);
       else if (!call.isCurrent) reply.error(REPLACED);
       else if (call.reply.isCut) reply.cut(call.reply.pos);
       else reply.raw(call.reply.buf, 0, call.reply.pos);
@@ -137,7 +138,7 @@ function* querySteps(
   resp: 2 | 3,
   query: QueryCommand,
   unknown: (name: string) => string,
-): Steps<SearchCall | string> {
+): Steps<SearchCall | CommandError | string> {
   // The context serves other clients between the steps.
   const { db, budget } = ctx;
   const session = ctx.session!;
@@ -155,7 +156,7 @@ function* querySteps(
       yield* query(call);
       if (call.isCurrent) return call;
     } catch (error) {
-      if (error instanceof CommandError) return error.message;
+      if (error instanceof CommandError) return error;
       if (!(error instanceof IndexReplaced)) throw error;
     }
   }

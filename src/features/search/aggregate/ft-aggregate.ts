@@ -13,7 +13,7 @@ import { AggregateRequest, type CursorOptions, planStages, SCORE_PROPERTY } from
 import { RowEncoder } from './row-encoder.ts';
 import { beginRows, copyRows } from './row-pages.ts';
 import { asNumber, numberText, type Row, rowBytes, type Value } from './row-values.ts';
-import { Pipeline } from './stages.ts';
+import { Pipeline, replyRangeOf } from './stages.ts';
 
 /** Runs the command in steps, from the word behind the index on. Throws SearchError, also after the timeout. */
 export function* ftAggregate(call: SearchCall): Steps {
@@ -29,13 +29,14 @@ export function* ftAggregate(call: SearchCall): Steps {
   };
   const given = query.distanceNames;
   const stages = yield* planStages(request, { index, given, budget, parameter, random32: call.ctx.random32 });
-  const encoder = new RowEncoder(reply.resp, budget);
+  const encoder = new RowEncoder(reply.resp, budget, 'wrapped', request.cursor?.count);
   const pipeline = new Pipeline(stages, budget, (row) => encoder.add(row));
 
   const fields = [...request.loads].map(([name, source]) => fieldToLoad(call, source, name));
   const found = new FoundRows(budget, rowMaker(call, request, given));
   const wanted = { fields, loadsAll: request.loadsAll, withScores: request.addsScores };
-  const search = eachHit(call, query, wanted, (hit) => found.add(hit));
+  const range = request.cursor === null ? replyRangeOf(stages) : null;
+  const search = eachHit(call, query, wanted, range, (hit) => found.add(hit));
   // Between the steps of the search, the rows that it has found pass the pipeline without a latch.
   for (const shard of search) {
     if (found.hits.length > 0) yield* call.timedSteps(query.timeoutMs, pipeline.feed(found.take()));

@@ -17,9 +17,15 @@ export class RowEncoder {
   private readonly out = new ReplyWriter(1024);
   private readonly budget: Budget;
   private readonly isWrapped: boolean;
+  private readonly replyRows: number;
+  private replyBytes = 0;
 
-  /** In RESP3 a row of FT.AGGREGATE is wrapped in another map. A `plain` one is not. */
-  constructor(resp: 2 | 3, budget: Budget, form: 'wrapped' | 'plain' = 'wrapped') {
+  /**
+   * In RESP3 a row of FT.AGGREGATE is wrapped in another map. A `plain` one is not. The first `replyRows` rows count
+   * for the output limit; the others go to a cursor.
+   */
+  constructor(resp: 2 | 3, budget: Budget, form: 'wrapped' | 'plain', replyRows = Number.POSITIVE_INFINITY) {
+    this.replyRows = replyRows;
     this.isWrapped = resp === 3 && form === 'wrapped';
     this.out.resp = resp;
     this.budget = budget;
@@ -31,6 +37,8 @@ export class RowEncoder {
     let maxBytes = rowBytes(row);
     for (const name of row.values.keys()) maxBytes += name.length;
     budget.hold(maxBytes);
+    const isInReply = this.rows < this.replyRows;
+    out.max = isInReply ? start + LENGTH_BYTES + budget.maxReplyBytes - this.replyBytes : Number.POSITIVE_INFINITY;
     out.raw(NO_LENGTH, 0, LENGTH_BYTES);
     if (this.isWrapped) {
       out.map(2);
@@ -43,6 +51,10 @@ export class RowEncoder {
       out.bulkText(name);
       if (isList(value)) yield* this.writeList(value);
       else this.write(value);
+    }
+    if (isInReply) {
+      this.replyBytes += out.pos - start - LENGTH_BYTES;
+      budget.checkReply(this.replyBytes);
     }
     out.buf.writeUInt32LE(out.pos - start - LENGTH_BYTES, start);
     budget.release(maxBytes - (out.pos - start));

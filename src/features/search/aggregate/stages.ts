@@ -3,6 +3,7 @@
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import { BestItems } from '../../vectors/best-items.ts';
+import type { ReplyRange } from '../query/load-quota.ts';
 import type { Expression } from './expression.ts';
 import type { Accumulator, Reducer } from './reducers.ts';
 import {
@@ -46,7 +47,7 @@ export function filterStage(expression: Expression): Stage {
 export class LimitStage implements Stage {
   seen = 0;
   readonly end: number;
-  private readonly offset: number;
+  readonly offset: number;
 
   constructor(offset: number, count: number) {
     this.offset = offset;
@@ -56,6 +57,17 @@ export class LimitStage implements Stage {
   take(row: Row): Row | null {
     return ++this.seen > this.offset && this.seen <= this.end ? row : null;
   }
+}
+
+/** Returns the range of input rows that pass the stages, or null if a stage reads the values of the rows. */
+export function replyRangeOf(stages: readonly Stage[]): ReplyRange | null {
+  let [first, end] = [0, Number.POSITIVE_INFINITY];
+  for (const stage of stages) {
+    if (!(stage instanceof LimitStage)) return null;
+    end = Math.min(end, first + stage.end);
+    first += stage.offset;
+  }
+  return { first, end, isVerbatim: true };
 }
 
 export interface SortKey {

@@ -3,6 +3,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type IndexDefinition, MAX_FIELDS } from '../definitions/schema.ts';
 import { bestHits, type HitContents, type HitOrder, type RankedHit } from '../query/find-hits.ts';
 import { fieldToLoad, type LoadedField, numberText } from '../query/load-fields.ts';
+import { withLoadQuota } from '../query/load-quota.ts';
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
 import type { Query } from '../query/syntax.ts';
@@ -93,7 +94,11 @@ export function* ftSearch(call: SearchCall): Steps {
   const query = parseQuery(text, index, request);
   const count = request.limit === 0 ? 0 : request.offset + request.limit;
   const contents = request.contents(call);
-  const best = yield* bestHits(call, query, contents, request.order(index, query), count);
+  const order = request.order(index, query);
+  const range = { first: request.offset, end: count, isVerbatim: !request.marks.shortensTexts };
+  const best = yield* withLoadQuota(call.budget, range, (quota) =>
+    bestHits(call, query, contents, order, count, quota),
+  );
   const hits = best.hits.slice(request.offset);
   if (request.marks.isUsed && request.hasContent)
     yield* call.timedSteps(query.timeoutMs, request.marks.apply(hits, query, contents));

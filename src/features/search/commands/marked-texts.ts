@@ -54,6 +54,10 @@ export class TextMarks {
     this.budget = budget;
   }
 
+  get shortensTexts(): boolean {
+    return this.summarized !== null;
+  }
+
   get isUsed(): boolean {
     return this.highlighted !== null || this.summarized !== null;
   }
@@ -99,6 +103,7 @@ export class TextMarks {
       if (!byPath.has(field.path) || !field.flags.has('NOSTEM')) byPath.set(field.path, field);
     const named = new Map(contents.fields.map(({ name, source, field }) => [name, field ?? byPath.get(source)]));
     const finder = new WordFinder(queryWords(query.filter), index.language, budget);
+    let markedBytes = 0;
     for (const { fields } of hits)
       for (const [name, text] of fields) {
         if (budget.needsPause(WORK.word)) yield NO_LATCH;
@@ -109,7 +114,10 @@ export class TextMarks {
         const marked = new MarkedText(text, matches, tags, budget);
         if (this.summarized?.has(field)) yield* this.summarize(marked);
         else yield* marked.copy(0, text.length, 0, matches.length - 1);
-        fields.set(name, marked.result);
+        const { result } = marked;
+        markedBytes += result.length;
+        budget.checkReply(markedBytes);
+        fields.set(name, result);
         budget.release(matches.length * MATCH_BYTES);
       }
   }

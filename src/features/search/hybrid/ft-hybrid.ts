@@ -6,9 +6,10 @@ import { planStages, SCORE_PROPERTY } from '../aggregate/plan.ts';
 import { RowEncoder } from '../aggregate/row-encoder.ts';
 import { copyRows } from '../aggregate/row-pages.ts';
 import { compareValues, type Row } from '../aggregate/row-values.ts';
-import { Pipeline } from '../aggregate/stages.ts';
-import { bestHits, type Hit, type RankedHit } from '../query/find-hits.ts';
+import { Pipeline, replyRangeOf } from '../aggregate/stages.ts';
+import { bestHits, type HitContents, type RankedHit } from '../query/find-hits.ts';
 import { fieldToLoad, KEY_FIELD } from '../query/load-fields.ts';
+import { type LoadQuota, withLoadQuota } from '../query/load-quota.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { HybridRequest } from './hybrid-request.ts';
@@ -20,7 +21,7 @@ const WORK_PER_HIT = 256;
 
 /** A document that one of the searches has found, or both. */
 interface Merged {
-  readonly hit: Hit;
+  readonly hit: RankedHit;
   combined: number;
   text?: number;
   vector?: number;
@@ -31,7 +32,7 @@ export function* ftHybrid(call: SearchCall): Steps {
   const { index, budget, reply } = call;
   const beganMs = call.uptimeMs();
   const request = new HybridRequest(call);
-  const { aggregation, options, textQuery, vectorQuery, window } = request;
+  const { aggregation, options } = request;
   const { loads, steps } = aggregation;
   const showsScore = completeRequest(request);
   const parameter = (name: string): string => {
@@ -53,10 +54,9 @@ export function* ftHybrid(call: SearchCall): Steps {
     .map(([name, source]) => fieldToLoad(call, source, name));
 
   const wanted = { fields, loadsAll: aggregation.loadsAll, withScores: false, omitsDistances: true };
-  const byText = yield* bestHits(call, textQuery, wanted, null, window);
-  const nearestFirst = { by: vectorQuery.distances[0], isDescending: false };
-  const byVector = yield* bestHits(call, vectorQuery, wanted, nearestFirst, window);
-  const merged = yield* call.timedSteps(options.timeoutMs, merge(request, byText.hits, byVector.hits, budget));
+  const { merged } = yield* withLoadQuota(budget, replyRangeOf(stages), (quota) =>
+    searchBoth(call, request, wanted, quota),
+  );
 
   const encoder = new RowEncoder(reply.resp, budget, 'plain');
   const hidesScore = !showsScore && !steps.some(({ kind }) => kind === 'GROUPBY');
@@ -67,6 +67,21 @@ export function* ftHybrid(call: SearchCall): Steps {
   yield* call.timedSteps(options.timeoutMs, pipeline.feed(rowsOf(call, request, merged)));
   yield* call.timedSteps(options.timeoutMs, pipeline.finish());
   yield* replyRows(call, encoder, pipeline.total, beganMs);
+}
+
+/** Returns the documents of both searches, the best last, and their hits, the best first. */
+function* searchBoth(
+  call: SearchCall,
+  request: HybridRequest,
+  wanted: HitContents,
+  quota: LoadQuota,
+): Steps<{ merged: Merged[]; hits: RankedHit[] }> {
+  const { options, textQuery, vectorQuery, window } = request;
+  const byText = yield* bestHits(call, textQuery, wanted, null, window, quota);
+  const nearestFirst = { by: vectorQuery.distances[0], isDescending: false };
+  const byVector = yield* bestHits(call, vectorQuery, wanted, nearestFirst, window, quota);
+  const merged = yield* call.timedSteps(options.timeoutMs, merge(request, byText.hits, byVector.hits, call.budget));
+  return { merged, hits: merged.map(({ hit }) => hit).reverse() };
 }
 
 /** Adds what the command does without LOAD and LIMIT. Returns true if the rows of the reply have `__score`. */

@@ -7,7 +7,7 @@ import { JsonError } from '../../json/json-error.ts';
 import type { Path } from '../../json/path/path-syntax.ts';
 import { allMatches } from '../../json/path/select-values.ts';
 import { TYPE_JSON } from '../../json/store/documents.ts';
-import type { JsonValue } from '../../json/store/json-value.ts';
+import { ByteCount, type JsonValue } from '../../json/store/json-value.ts';
 import { openDocument } from '../../json/stored-documents.ts';
 import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
@@ -37,6 +37,8 @@ export function typeOfKeys(index: IndexDefinition): number {
 
 /** A reader for one entry. It is valid only until that key changes or the latch is released. */
 export class KeyReader {
+  /** Gets the bytes of a long value before `text` or `eachHashField` copies it, and may throw. */
+  beforeLongCopy: ((bytes: number) => void) | null = null;
   private readonly ks: Keyspace;
   private readonly entry: number;
   private readonly nowMs: number;
@@ -135,23 +137,34 @@ export class KeyReader {
   text(name: string, jsonPath: Path | null): string | null {
     if (jsonPath === null) {
       const hashes = this.loadHashValue(name);
-      return hashes === null ? null : loadedText(hashes.vBuf, hashes.vStart, hashes.vEnd);
+      return hashes === null ? null : this.copyText(hashes.vBuf, hashes.vStart, hashes.vEnd);
     }
     const [match] = this.select(jsonPath);
     if (match === undefined) return null;
+    this.checkCopy(loadedLength(match));
     if (match.isString) return scalarText(match);
     const { buf, start, end } = match.node === 0 && !match.isArray && !match.isObject ? match : match.copy();
-    return loadedText(buf, start, end);
+    return textOfBytes(buf, start, end);
   }
 
   eachHashField(visit: (name: string, value: string) => void): void {
     const hashes = this.openHash();
     for (hashes.rewind(); hashes.next(); ) {
       hashes.loadField(hashes.at);
-      const name = loadedText(hashes.fBuf, hashes.fStart, hashes.fEnd);
+      const name = this.copyText(hashes.fBuf, hashes.fStart, hashes.fEnd);
       hashes.loadValue(hashes.at);
-      visit(name, loadedText(hashes.vBuf, hashes.vStart, hashes.vEnd));
+      visit(name, this.copyText(hashes.vBuf, hashes.vStart, hashes.vEnd));
     }
+  }
+
+  private copyText(buf: Buffer, start: number, end: number): string {
+    this.checkCopy(end - start);
+    return textOfBytes(buf, start, end);
+  }
+
+  private checkCopy(bytes: number): void {
+    if (bytes > MAX_LOADED_BYTES) throw new SearchError('ERR a value is too long for the reply to a query');
+    if (bytes > LONG_VALUE_BYTES) this.beforeLongCopy?.(bytes);
   }
 
   private spend(bytes: number): void {
@@ -208,14 +221,17 @@ function readJsonVector(field: Field, numbers: JsonValue | JsonValue[], out: Flo
 }
 
 function scalarText(value: JsonValue): string {
-  if (!value.isString) return loadedText(value.buf, value.start, value.end);
+  if (!value.isString) return textOfBytes(value.buf, value.start, value.end);
   const bytes = value.string();
-  return loadedText(bytes, 0, bytes.length);
+  return textOfBytes(bytes, 0, bytes.length);
 }
 
-function loadedText(buf: Buffer, start: number, end: number): string {
-  if (end - start > MAX_LOADED_BYTES) throw new SearchError('ERR a value is too long for the reply to a query');
-  return textOfBytes(buf, start, end);
+/** Returns the length of the text that a reply shows for a value, without copying the value. */
+function loadedLength(value: JsonValue): number {
+  if (value.isString) return value.length();
+  const count = new ByteCount();
+  value.write(count);
+  return count.bytes;
 }
 
 /** Up to this length a loop makes a string faster than a call into Node.js. */

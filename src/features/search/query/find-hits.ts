@@ -7,6 +7,7 @@ import { KeyReader } from '../index/key-reader.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { numberOf } from '../words.ts';
 import { KEY_FIELD, type LoadedField, loadField, numberText } from './load-fields.ts';
+import { type LoadQuota, QuotaExceeded, type ReplyRange, withLoadQuota } from './load-quota.ts';
 import { type MatchSink, ShardWalk } from './shard-walk.ts';
 import type { Query, VectorQuery } from './syntax.ts';
 
@@ -18,6 +19,8 @@ const FIELD_BYTES = 96;
  * they are few and plain.
  */
 const LOADS_PER_STEP = 64;
+/** A step that passes its hits on ends once it has loaded this many bytes. */
+const LOADED_BYTES_PER_STEP = 2 ** 20;
 const FEW_FIELDS = 16;
 const SORTED_PER_STEP = 1024;
 const WHOLE_DOCUMENT = jsonPathOf('$', null);
@@ -50,6 +53,8 @@ export interface HitOrder {
 export interface RankedHit extends Hit {
   /** It is null without an order, or if the document lacks the value. */
   readonly sortKey: number | string | null;
+  /** False if the LoadQuota had no room for its fields. */
+  isLoaded: boolean;
 }
 
 interface Candidate extends RankedHit {
@@ -58,13 +63,18 @@ interface Candidate extends RankedHit {
   /** Its block, until the fields are loaded. */
   doc: number;
   reservedBytes: number;
+  /** What it counts in the LoadQuota. */
+  loadedBytes: number;
 }
 
 function readerOf({ part, call }: ShardWalk, doc: number): KeyReader {
   return new KeyReader(part.tools.ks, part.entryOf(doc), call.ctx.nowMs, call.budget);
 }
 
-/** Copies the fields of a document. `reserve` gets the bytes of each. */
+/**
+ * Copies the fields of a document, and returns the bytes of their names and values. `reserve` gets the heap bytes of
+ * each field. Throws the errors of `quota`.
+ */
 function load(
   walk: ShardWalk,
   doc: number,
@@ -72,11 +82,17 @@ function load(
   wanted: HitContents,
   hit: Hit | Candidate,
   reserve: (bytes: number) => void,
-): void {
+  quota: LoadQuota | null,
+): number {
   const { index } = walk.call;
+  let bytes = 0;
   const set = (name: string, value: string | null): void => {
     if (value === null) return;
-    reserve(FIELD_BYTES + name.length + value.length);
+    const replaced = hit.fields.get(name);
+    const growth = value.length + (replaced === undefined ? name.length : -replaced.length);
+    bytes += growth;
+    quota?.check(hit.key, bytes);
+    reserve(FIELD_BYTES + growth);
     hit.fields.set(name, value);
   };
   const distanceText = (vector: VectorQuery): string | null => {
@@ -85,8 +101,14 @@ function load(
   };
   if (wanted.omitsDistances !== true)
     for (const vector of query.distances) set(vector.distanceName!, distanceText(vector));
-  if (wanted.fields.length === 0 && !wanted.loadsAll) return;
+  if (wanted.fields.length === 0 && !wanted.loadsAll) return bytes;
   const reader = readerOf(walk, doc);
+  // The value alone is checked, because it may replace a field of the same name.
+  reader.beforeLongCopy = (valueBytes) => {
+    quota?.check(hit.key, valueBytes);
+    walk.call.budget.hold(valueBytes);
+    walk.call.budget.release(valueBytes);
+  };
   for (const field of wanted.fields) {
     const vector = query.distances[query.distanceNames.indexOf(field.source)];
     if (vector !== undefined) set(field.name, distanceText(vector));
@@ -94,34 +116,51 @@ function load(
   }
   if (wanted.loadsAll && index.isJson) set('$', reader.text('$', WHOLE_DOCUMENT));
   else if (wanted.loadsAll) reader.eachHashField((name, value) => hit.fields.has(name) || set(name, value));
+  return bytes;
 }
 
 /**
  * Gives `take` each hit, in no certain order, except that those of KNN come nearest first. It may run under a latch, so
- * it must be quick, and it reserves what it keeps.
+ * it must be quick, and it reserves what it keeps. Hits outside `range` may lack their fields.
  */
-export function* eachHit(call: SearchCall, query: Query, wanted: HitContents, take: (hit: Hit) => void): Steps {
+export function* eachHit(
+  call: SearchCall,
+  query: Query,
+  wanted: HitContents,
+  range: ReplyRange | null,
+  take: (hit: Hit) => void,
+): Steps {
   if (query.nearest !== null) {
-    for (const [i, hit] of (yield* bestHits(call, query, wanted, null, query.nearest.count)).hits.entries()) {
+    const { count } = query.nearest;
+    const { hits } = yield* withLoadQuota(call.budget, range, (quota) =>
+      bestHits(call, query, wanted, null, count, quota),
+    );
+    for (const [i, hit] of hits.entries()) {
       take(hit);
       if (i % SORTED_PER_STEP === SORTED_PER_STEP - 1) yield NO_LATCH;
     }
     return;
   }
+  let stepBytes = 0;
   const sink: MatchSink = {
     limit: Number.POSITIVE_INFINITY,
-    isFull: false,
+    get isFull() {
+      return stepBytes >= LOADED_BYTES_PER_STEP;
+    },
     add(walk, doc) {
       const hit = { key: walk.part.tools.docs.keyText(doc), score: walk.scoreOf(doc), fields: new Map() };
       let reserved = 0;
-      load(walk, doc, query, wanted, hit, (bytes) => {
+      const reserve = (bytes: number): void => {
         call.budget.hold(bytes);
         reserved += bytes;
-      });
+      };
+      stepBytes += load(walk, doc, query, wanted, hit, reserve, null);
       call.budget.release(reserved);
       take(hit);
     },
-    endStep() {},
+    endStep() {
+      stepBytes = 0;
+    },
   };
   yield* new ShardWalk(call, query, sink, wanted.withScores).run();
 }
@@ -136,9 +175,10 @@ export function* bestHits(
   wanted: HitContents,
   order: HitOrder | null,
   count: number,
+  quota: LoadQuota,
 ): Steps<{ total: number; hits: RankedHit[] }> {
   const { nearest } = query;
-  const best = new BestHits(call, query, wanted, order, nearest?.count ?? count);
+  const best = new BestHits(call, query, wanted, order, nearest?.count ?? count, quota);
   yield* new ShardWalk(call, query, best, wanted.withScores || (order === null && nearest === null && count > 0)).run();
   let hits = yield* drain(best.heap);
   if (nearest === null) return { total: best.total, hits };
@@ -195,15 +235,24 @@ class BestHits implements MatchSink {
   private readonly wanted: HitContents;
   private readonly order: HitOrder | null;
   private readonly count: number;
+  private readonly quota: LoadQuota;
   private readonly defersLoads: boolean;
   private readonly unloaded = new Set<Candidate>();
 
-  constructor(call: SearchCall, query: Query, wanted: HitContents, order: HitOrder | null, count: number) {
+  constructor(
+    call: SearchCall,
+    query: Query,
+    wanted: HitContents,
+    order: HitOrder | null,
+    count: number,
+    quota: LoadQuota,
+  ) {
     this.call = call;
     this.query = query;
     this.wanted = wanted;
     this.order = order;
     this.count = count;
+    this.quota = quota;
     this.defersLoads =
       wanted.fields.length <= FEW_FIELDS &&
       wanted.fields.every(({ jsonPath }) => jsonPath?.segments.every(isSingular) ?? true);
@@ -230,24 +279,45 @@ class BestHits implements MatchSink {
     if (nearest === null) distance = order === null ? -score : rankOf(sortKey, order);
     if (distance > heap.limit) return;
     const key = walk.part.tools.docs.keyText(doc);
-    const hit: Candidate = { key, score, sortKey, distance, doc, fields: NO_FIELDS, reservedBytes: 0 };
+    const hit: Candidate = {
+      key,
+      score,
+      sortKey,
+      distance,
+      doc,
+      fields: NO_FIELDS,
+      isLoaded: false,
+      reservedBytes: 0,
+      loadedBytes: 0,
+    };
     const dropped = heap.add(hit);
     if (dropped === hit) return;
     this.reserve(hit, HIT_BYTES + key.length + (typeof sortKey === 'string' ? sortKey.length : 0));
-    this.unloaded.add(hit);
+    if (this.quota.mayLoad(key)) this.unloaded.add(hit);
     if (dropped !== null) {
       this.unloaded.delete(dropped);
       this.call.budget.release(dropped.reservedBytes);
+      this.quota.remove(dropped.key, dropped.loadedBytes);
     }
     if (!this.defersLoads) this.endStep(walk);
   }
 
   endStep(walk: ShardWalk): void {
-    for (const hit of this.unloaded) {
-      const reserve = (bytes: number): void => this.reserve(hit, bytes);
-      load(walk, hit.doc, this.query, this.wanted, Object.assign(hit, { fields: new Map() }), reserve);
-    }
+    for (const hit of this.unloaded) if (this.quota.mayLoad(hit.key)) this.load(walk, hit);
     this.unloaded.clear();
+  }
+
+  private load(walk: ShardWalk, hit: Candidate): void {
+    const reserve = (bytes: number): void => this.reserve(hit, bytes);
+    Object.assign(hit, { fields: new Map() });
+    try {
+      hit.loadedBytes = load(walk, hit.doc, this.query, this.wanted, hit, reserve, this.quota);
+      hit.isLoaded = true;
+      this.quota.add(hit.key, hit.loadedBytes);
+    } catch (error) {
+      // If the reply needs this hit, `withLoadQuota` runs the query again.
+      if (!(error instanceof QuotaExceeded)) throw error;
+    }
   }
 
   private reserve(hit: Candidate, bytes: number): void {

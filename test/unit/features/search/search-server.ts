@@ -27,13 +27,19 @@ export class SearchServer extends JsonServer {
     return Array.isArray(reply) ? reply.slice(1) : reply;
   }
 
-  /** Runs a line of another client, and calls `between` after each of its steps but the last. */
+  /**
+   * Runs a line of another client, and calls `between` after each of its steps but the last. Returns 'closed' for a
+   * reply beyond the output limit.
+   */
   inSteps(line: string, between: (step: number) => void, session = this.connect()): Reply {
     let reply: Reply | undefined;
     const complete = (bytes: Buffer): void => {
       reply = decodeReply(Buffer.from(bytes));
     };
-    session.peer = { complete, outputCapacity: 2 ** 30 } as Partial<Peer> as Peer;
+    const closeOverOutput = (): void => {
+      reply = 'closed';
+    };
+    session.peer = { complete, closeOverOutput, outputCapacity: 2 ** 30 } as Partial<Peer> as Peer;
     // Each reading of this clock ends a slice, so that a poll runs one step.
     let ms = 0;
     this.uptimeMs = () => ++ms;
