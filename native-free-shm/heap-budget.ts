@@ -25,6 +25,8 @@ export const HEAP_SHARE = {
   trackedKeys: heapBytes / 8,
   /** What one command or one HTTP body needs while it runs. */
   request: heapBytes / 4,
+  /** What one command of a master, a journal or a log needs. It exceeds `request`, so an equal heap always suffices. */
+  record: heapBytes / 2,
   httpRequests: heapBytes / 32,
   /** Waiting HTTP requests of clients that have not logged in. They must not use up the share of those that have. */
   anonymousHttpRequests: heapBytes / 64,

@@ -9,10 +9,12 @@
  *   shards   maxmemory, the memory rules, and the limit of the container
  */
 import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
+import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FIRST_RULE } from '../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { CommandError } from './command-error.ts';
+import { ERR } from './errors.ts';
 
 /** Each step may do this much work, and more for the bytes that it has to read. */
 export const FREE_WORK = 2 ** 25;
@@ -27,6 +29,7 @@ export const MIN_REFUSED_VALUE_BYTES = 2 ** 20;
 
 export const TOO_MUCH_WORK = 'ERR the command needs too much work for its arguments and data';
 export const TOO_MUCH_HEAP = 'OOM the command needs more memory than the heap limit allows';
+export const RECORD_EXCEEDS_HEAP = 'OOM the write needs a larger JavaScript heap: raise --max-old-space-size';
 export const NEVER_FITS = 'OOM the value is too large for the limit of memory';
 
 /** Whether data that the server derives from keys can grow: yes, after evictions that are under way, or not at all. */
@@ -62,10 +65,12 @@ class ReplyLimitError extends CommandError {
 const steppedHeap = new HeapBudget(HEAP_SHARE.request);
 /** One of them leaves the rest to the others. */
 const MAX_OWN_SHARE = 0.75;
+/** A command asks the system for memory each time that its part of the heap has grown by this much. */
+const GRANT_BYTES = 16 * 2 ** 20;
 
 /**
- * `record` has no limits: it has succeeded before, and must not fail because the pieces of its data lie differently
- * here.
+ * `record` has succeeded before, and must not fail because the pieces of its data lie differently here. Its only limit
+ * is the heap, which can be smaller than the heap of its writer.
  */
 export type BudgetKind = 'onePiece' | 'steps' | 'record';
 
@@ -79,6 +84,8 @@ export class Budget {
   watch: (() => void) | null = null;
   private readonly kind: BudgetKind;
   private readonly limits: ShardLimits;
+  /** `hold` asks the system when `heapBytes` passes this. */
+  private grantedBytes = GRANT_BYTES;
   private maxWork = FREE_WORK;
   /** `spend` looks at the limit and calls `watch` when the work passes this. */
   private nextLook = WORK_PER_STEP;
@@ -142,6 +149,8 @@ export class Budget {
   apart<Result>(run: (budget: Budget) => Result): Result {
     if (this.kind !== 'record' && this.workApart > FREE_WORK) throw new BudgetError(TOO_MUCH_WORK);
     const budget = new Budget('onePiece', this.limits);
+    // A temporary shortage of the system must not decide a lasting outcome either.
+    budget.grantedBytes = Number.POSITIVE_INFINITY;
     try {
       return run(budget);
     } finally {
@@ -163,13 +172,21 @@ export class Budget {
 
   /**
    * Counts bytes of the heap before the command keeps them (rule "reserve before the heap grows"). Throws BudgetError
-   * if there are too few.
+   * if the heap or the system has too few.
    */
   hold(bytes: number): void {
-    const usedBytes = this.kind === 'steps' ? steppedHeap.usedBytes : this.heapBytes;
-    const isGreedy = this.kind === 'steps' && this.heapBytes + bytes > steppedHeap.maxBytes * MAX_OWN_SHARE;
-    if ((isGreedy || usedBytes + bytes > steppedHeap.maxBytes) && this.kind !== 'record')
-      throw new BudgetError(TOO_MUCH_HEAP);
+    const ownBytes = this.heapBytes + bytes;
+    if (this.kind === 'record') {
+      if (ownBytes > HEAP_SHARE.record) throw new BudgetError(RECORD_EXCEEDS_HEAP);
+    } else {
+      const usedBytes = this.kind === 'steps' ? steppedHeap.usedBytes + bytes : ownBytes;
+      const isGreedy = this.kind === 'steps' && ownBytes > steppedHeap.maxBytes * MAX_OWN_SHARE;
+      if (isGreedy || usedBytes > steppedHeap.maxBytes) throw new BudgetError(TOO_MUCH_HEAP);
+    }
+    if (ownBytes > this.grantedBytes) {
+      if (!hasRoomForBuffers(bytes + GRANT_BYTES)) throw new BudgetError(ERR.NO_BUFFER);
+      this.grantedBytes = ownBytes + GRANT_BYTES;
+    }
     this.release(-bytes);
   }
 

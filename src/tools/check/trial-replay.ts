@@ -1,4 +1,5 @@
 /** A replay that goes on after records that fail, and notes them. It changes no file. */
+import { RECORD_EXCEEDS_HEAP } from '../../engine/api/budget.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
@@ -52,6 +53,7 @@ export class Trial {
    * it.
    */
   skip(path: string, offset: number, message: string): void {
+    if (message.endsWith(RECORD_EXCEEDS_HEAP)) throw new ReplayRefusedError(`${message} (${path}, byte ${offset})`);
     if (/ in database \d+: OOM /.test(message))
       throw new ReplayRefusedError(`the data needs more memory than this machine has (${path}, byte ${offset})`);
     this.skipped.push({ path, offset, message });

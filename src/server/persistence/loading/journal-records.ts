@@ -3,7 +3,9 @@
  * and later records would change something else. A start is refused then. (Records of a Redis server may fail, see
  * redis-records.ts.)
  */
+
 import { dirname } from 'node:path';
+import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
@@ -61,6 +63,7 @@ export class JournalRecords {
 }
 
 function advice(path: string, error: string): string {
+  if (error === RECORD_EXCEEDS_HEAP) return 'The file is not damaged.';
   if (error.startsWith('OOM ')) return 'The data needs more memory than this machine has.';
   const directory = dirname(dirname(path));
   const fix =

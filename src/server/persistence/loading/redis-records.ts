@@ -9,6 +9,7 @@
  * a key that had just expired. Skein's own journals have none (worker-replay.ts).
  */
 
+import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import type { Command, CommandTable } from '../../../engine/api/command.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
@@ -177,6 +178,7 @@ class RecordLoad {
     // The error of a script can be any text.
     const hidden = isScript ? REDACTED : withoutArguments(error);
     const text = `${name}: ${this.deps.executor.hidesUserData() ? hidden : error}`;
+    if (error === RECORD_EXCEEDS_HEAP) throw new FileTooLargeError(path, offset, `${text}.`);
     if (error.startsWith('OOM ')) throw new FileTooLargeError(path, offset);
     if (OWN_ERRORS.test(error)) throw new UnknownDataError(path, offset, text, ADVICE_FOR_OWN_ERRORS);
     if (!isScript && ERRORS_OF_OLDER_SERVERS.test(error))

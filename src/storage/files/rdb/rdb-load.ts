@@ -76,10 +76,12 @@ export interface RdbLoadDeps {
 
 /** Thrown if the memory is too small for the file. */
 export class FileTooLargeError extends Error {
-  constructor(path: string, offset: number) {
-    super(
-      `${path}: the memory is full at byte ${offset}. A shard can take as much as the machine has, at most 64 GiB: use more shards.`,
-    );
+  constructor(
+    path: string,
+    offset: number,
+    advice = 'A shard can take as much as the machine has, at most 64 GiB: use more shards.',
+  ) {
+    super(`${path}: the memory is full at byte ${offset}. ${advice}`);
   }
 }
 

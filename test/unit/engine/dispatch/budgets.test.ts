@@ -49,13 +49,13 @@ describe('a budget', () => {
     expect(() => budget.apart(useAll)).toThrow(TOO_MUCH_WORK);
   });
 
-  test('never refuses a record', () => {
+  test('refuses a record only if the heap is too small', () => {
     const budget = new Budget('record', { maxBytesOf: () => 1, roomFor: () => 'none' }, 0, 1);
     budget.spend(2 ** 50);
-    budget.hold(2 ** 50);
+    budget.hold(2 * HEAP_SHARE.request);
     budget.checkReply(2 ** 50);
     budget.checkValue(new InProcess().access.spaces[0], 2 ** 50);
-    expect(budget.heapBytes).toBe(2 ** 50);
+    expect(() => budget.hold(1)).toThrow('--max-old-space-size');
   });
 });
 
