@@ -172,6 +172,34 @@ describeWith(['prlimit'], 'under a limit', () => {
     ).toEqual([1, 0, '2']);
   });
 
+  test('JSON commands and queries get OOM when their arguments multiply their data', async () => {
+    const server = await start({ appendonly: 'no' });
+    const client = await server.connect();
+    const long = JSON.stringify('x'.repeat(MIB));
+    await client.must('JSON.SET', 'j', '$', `[${long}]`);
+    await client.must('JSON.SET', 'few', '$', `[${new Array(380).fill(0)}]`);
+    await client.must('JSON.SET', 'many', '$', `[${new Array(700_000).fill(0)}]`);
+    for (let n = 0; n < 40; n++) await client.must('HSET', n, 't', 'x'.repeat(100_000));
+    await client.must(...'FT.CREATE i SCHEMA n NUMERIC'.split(' '));
+    await client.must('FT.INFO', 'i');
+    const digest = await client.must('DEBUG', 'DIGEST');
+    const copies = Array.from({ length: 100 }, (_, i) => ['t', 'AS', `f${i}`]).flat();
+    const commands: Command[] = [
+      ['JSON.GET', 'j', `$[${new Array(380).fill(0)}]`],
+      ['JSON.GET', 'few', 'INDENT', ' '.repeat(MIB)],
+      ['JSON.SET', 'few', '$[*]', long],
+      ['JSON.MSET', '{few}new', '$', 1, 'few', '$[*]', long],
+      ['JSON.MERGE', 'few', '$[*]', long],
+      ['JSON.NUMINCRBY', 'many', '$[*]', 1],
+      ['FT.SEARCH', 'i', '*', 'RETURN', copies.length, ...copies, 'LIMIT', 0, 40],
+      ['FT.AGGREGATE', 'i', '*', 'LOAD', copies.length, ...copies],
+    ];
+    allowMore(server, 150 * MIB);
+    for (const command of commands) expect(errorOf(await client.call(...command)), String(command[0])).toMatch(OOM);
+    allowMore(server, Infinity);
+    expect(await client.must('DEBUG', 'DIGEST')).toBe(digest);
+  });
+
   test('a blocked client whose long reply cannot be copied loses its connection', async () => {
     const server = await start({ appendonly: 'no' });
     const [client, blocked] = [await server.connect(), await server.connect()];

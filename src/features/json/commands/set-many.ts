@@ -3,7 +3,8 @@
  * of its document, which then takes the place of the original.
  */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
-import { isRangeError } from '../../../env/thrown.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import { isAllocationFailure, isRangeError } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
@@ -49,7 +50,8 @@ export function jsonMset(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     reserveAll(ctx, changes);
   } catch (error) {
     for (const change of changes) dropRoot(ctx, change);
-    throw error;
+    // The arena has changed, so only a CommandError keeps the process alive.
+    throw isAllocationFailure(error) ? new JsonError(ERR.NO_BUFFER) : error;
   }
   for (const change of changes) {
     const { entry, root, plan } = change;
@@ -128,6 +130,7 @@ function withinStack(plan: () => void): void {
   try {
     plan();
   } catch (error) {
+    if (isAllocationFailure(error)) throw error;
     throw isRangeError(error) ? new JsonError(`ERR the path cannot be followed: ${error.message}`) : error;
   }
 }

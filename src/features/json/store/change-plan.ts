@@ -57,16 +57,11 @@ export function checkDocumentBytes(bytes: number): void {
   if (bytes > MAX_DOCUMENT_BYTES) throw new JsonError(`ERR a document can have at most ${MAX_DOCUMENT_BYTES} bytes`);
 }
 
-/** The text of one block while it is rewritten. */
-const rewritten = new TextBuffer(0);
-const KEPT_BYTES = 64 * 1024;
-
-function freeLongText(): void {
-  if (rewritten.buf.length > KEPT_BYTES) rewritten.buf = NO_TEXT.buf;
-}
+/** All plans rewrite their blocks in this buffer, unless a block gets too long for it. */
+const sharedText = new TextBuffer(64 * 1024);
 
 /** Writes the new text of a block into `rewritten`, and calls `onEdit` for each edit that has an effect. */
-function writeEdited({ place, edits }: BlockEdits, onEdit: (edit: Edit) => void): void {
+function writeEdited({ place, edits }: BlockEdits, rewritten: TextBuffer, onEdit: (edit: Edit) => void): void {
   const { buf } = place;
   let copied = place.start;
   rewritten.end = 0;
@@ -98,6 +93,8 @@ export class ChangePlan {
   /** While the plan is applied: the length of the document's text, and the nodes that are no longer part of it. */
   private documentBytes: number;
   private readonly dropped: number[] = [];
+  /** The text of one block while it is rewritten. `addNeed` sizes it, because `apply` must not fail. */
+  private rewritten = sharedText;
 
   constructor(ks: Keyspace, root: number) {
     this.ks = ks;
@@ -174,17 +171,17 @@ export class ChangePlan {
       let newPieces = 0;
       for (const block of pieces.values()) {
         const bytes = block.place.end - block.place.start + block.addedBytes;
+        if (bytes > this.rewritten.buf.length) this.rewritten = new TextBuffer(bytes);
         if (bytes <= docs.pieceBytes) need.addPiece(bytes);
         else {
-          writeEdited(block, () => {});
-          need.addText(docs, rewritten);
-          newPieces += maxPieces(docs, rewritten.end);
+          writeEdited(block, this.rewritten, () => {});
+          need.addText(docs, this.rewritten);
+          newPieces += maxPieces(docs, this.rewritten.end);
         }
       }
       if (node !== 0) need.add(docs.directoryGrowthBytes(node, newPieces));
       if (this.isObject(node)) need.add(docs.names.growthBytes(node, this.namesAtMost(node, pieces)));
     }
-    freeLongText();
     return need;
   }
 
@@ -209,7 +206,6 @@ export class ChangePlan {
       if (node === 0) this.rewriteRoot(pieces.get(0)!);
       else this.rewriteNode(node, pieces);
     }
-    freeLongText();
     for (const node of this.dropped) this.documentBytes -= this.textBytesOf(node) - REFERENCE_BYTES;
     docs.setWord(this.root, TEXT.documentBytes, this.documentBytes);
     return this.root;
@@ -236,7 +232,7 @@ export class ChangePlan {
   }
 
   private rewriteRoot(block: BlockEdits): void {
-    const { docs } = this;
+    const { docs, rewritten } = this;
     const references = this.splice(block, () => {});
     if (rewritten.end <= docs.pieceBytes) this.root = docs.storeText(this.root, rewritten, references);
     else {
@@ -266,7 +262,7 @@ export class ChangePlan {
 
   /** Returns the pieces that take the place of one. */
   private rewritePiece(edits: BlockEdits): Piece[] {
-    const { docs } = this;
+    const { docs, rewritten } = this;
     const { node, piece } = edits.place;
     let { block, elements, id } = docs.piece(node, piece);
     const references = this.splice(edits, (text, sign) => {
@@ -310,11 +306,11 @@ export class ChangePlan {
     const { place } = block;
     const { buf } = place;
     let references = this.docs.word(place.block, TEXT.references);
-    writeEdited(block, ({ kind, start, end, text, isOfNode }) => {
+    writeEdited(block, this.rewritten, ({ kind, start, end, text, isOfNode }) => {
       if (references > 0) references -= this.dropReferences({ buf, start, end });
       if (isOfNode) onElements(kind === 'remove' ? { buf, start, end } : text, kind === 'remove' ? -1 : 1);
     });
-    this.documentBytes += rewritten.end - (place.end - place.start);
+    this.documentBytes += this.rewritten.end - (place.end - place.start);
     return references;
   }
 
