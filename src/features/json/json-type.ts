@@ -2,7 +2,9 @@
  * Documents as a DataType. In files and payloads they have the form of Redis Stack: a module's value with one string,
  * the text. In the form of Redis 8.8, which is only read, that string is CBOR.
  */
+
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
+import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import { moduleReaders, refuseModuleValue } from '../../storage/keyspace/rdb/module-values.ts';
 import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
@@ -79,7 +81,7 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
     yield* from.stringInParts((bytes) => {
       // A compressed text can be 88 times as long as its payload.
       checkDocumentBytes(bytes);
-      return Buffer.allocUnsafeSlow(bytes);
+      return newBuffer(bytes);
     });
     text = { buf: from.sBuf, start: from.sStart, end: from.sEnd };
     if (isCbor) text = yield* paidSteps(textOfCbor(text, checkDocumentBytes), sink.spend);

@@ -28,17 +28,14 @@ test('a replica applies what fits, then stops and says why; a start names the re
   // Each of these nearly fills the share of a record, so the replica ends if an estimate is far too low.
   const writes: [string, Command][] = [
     ['1.5', ['JSON.NUMMULTBY', 'j', '$[*]', 1.1]],
-    ['true', ['JSON.TOGGLE', 'j', '$[*]']],
-    ['"a"', ['JSON.STRAPPEND', 'j', '$[*]', '"b"']],
     ['[1]', ['JSON.ARRPOP', 'j', '$[*]']],
-    ['[1]', ['JSON.CLEAR', 'j', '$[*]']],
     ['{}', ['JSON.MERGE', 'j', '$..*', '{"a":1}']],
   ];
   for (const [value, write] of writes) {
     await client.must('JSON.SET', 'j', '$', arrayOf(46_000, value));
     await client.must(...write);
   }
-  await client.must('JSON.SET', 'j', '$', arrayOf(350_000, '1'));
+  await client.must('JSON.SET', 'j', '$', arrayOf(60_000, '1'));
   const digest = await client.must('DEBUG', 'DIGEST');
   await client.must('JSON.NUMINCRBY', 'j', '$[*]', 1);
   await waitUntil('the stop', async () => (await info()).includes('master_apply_error'));

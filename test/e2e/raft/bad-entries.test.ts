@@ -161,3 +161,14 @@ test('if no member can apply a log entry, the suggested skein check --replay --f
   await untilSameData();
   expect((await raftInfo(joined))['raft_repairs']).toBe('0');
 });
+
+test('a follower whose heap is too small for a write is repaired by a snapshot', async () => {
+  const leader = await group.add({ 'raft-wait': 60_000 });
+  const follower = await group.add({}, { nodeOptions: ['--max-old-space-size=64'] });
+  await ask(leader, 'JSON.SET', 'j', '$', `[${new Array(60_000).fill(1)}]`);
+  await untilSameData();
+  await ask(leader, 'JSON.NUMINCRBY', 'j', '$[*]', 1);
+  await untilState([follower], 'raft_repairs', '1');
+  await untilSameData();
+  expect(follower.log()).toContain('raise --max-old-space-size');
+});

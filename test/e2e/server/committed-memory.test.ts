@@ -177,8 +177,8 @@ describeWith(['prlimit'], 'under a limit', () => {
     const client = await server.connect();
     const long = JSON.stringify('x'.repeat(MIB));
     await client.must('JSON.SET', 'j', '$', `[${long}]`);
-    await client.must('JSON.SET', 'few', '$', `[${new Array(380).fill(0)}]`);
-    await client.must('JSON.SET', 'many', '$', `[${new Array(700_000).fill(0)}]`);
+    await client.must('JSON.SET', 'few', '$', `[${new Array(200).fill(0)}]`);
+    await client.must('JSON.SET', 'many', '$', `[${new Array(1_000_000).fill(0)}]`);
     for (let n = 0; n < 40; n++) await client.must('HSET', n, 't', 'x'.repeat(100_000));
     await client.must(...'FT.CREATE i SCHEMA n NUMERIC'.split(' '));
     await client.must('FT.INFO', 'i');
@@ -186,9 +186,10 @@ describeWith(['prlimit'], 'under a limit', () => {
     const copies = Array.from({ length: 100 }, (_, i) => ['t', 'AS', `f${i}`]).flat();
     const commands: Command[] = [
       ['JSON.GET', 'j', `$[${new Array(380).fill(0)}]`],
-      ['JSON.GET', 'few', 'INDENT', ' '.repeat(MIB)],
+      ['JSON.GET', 'few', 'INDENT', ' '.repeat(MIB / 2)],
       ['JSON.SET', 'few', '$[*]', long],
       ['JSON.MSET', '{few}new', '$', 1, 'few', '$[*]', long],
+      ['JSON.SET', 'new', '$', `{${'"":0,'.repeat(6_000_000)}"":0}`],
       ['JSON.MERGE', 'few', '$[*]', long],
       ['JSON.NUMINCRBY', 'many', '$[*]', 1],
       ['FT.SEARCH', 'i', '*', 'RETURN', copies.length, ...copies, 'LIMIT', 0, 40],

@@ -2,6 +2,7 @@
  * The commands that change the values at a path. A legacy path changes all matches too, but the reply is that of the
  * last one.
  */
+import { requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -228,9 +229,10 @@ export function jsonArrpop(ctx: CommandContext, args: Args, reply: ReplyWriter):
     const element = array.element(index < 0 ? Math.max(length + index, 0) : Math.min(index, length - 1))!;
     change.plan.remove(element);
     // The command still runs if the client cannot get its reply, but then it needs no more copies.
-    if (poppedBytes > Math.max(ctx.budget.maxReplyBytes, 0)) return null;
+    if (!path.isLegacy && poppedBytes > Math.max(ctx.budget.maxReplyBytes, 0)) return null;
     const text = element.copy();
-    if (!path.isLegacy) poppedBytes += text.end;
+    requireRoomToGrow(poppedBytes, text.end);
+    poppedBytes += text.end;
     return text;
   });
   change.commit(JSON_EVENT['json.arrpop']);

@@ -22,6 +22,7 @@ import {
 import { memberText, NOT_AT_ROOT, planNewMember, reserveDocument, setDocument } from './set-documents.ts';
 
 const EVENT = JSON_EVENT['json.merge'];
+const FIRST_RESULT_BYTES = 256;
 
 export function jsonMerge(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const path = pathArgument(ctx, 2);
@@ -67,7 +68,8 @@ function isFirstAddition(added: Set<string>, target: JsonValue, member: JsonValu
 
 /** Returns the result of merging a patch into nothing. */
 function withoutNulls(patch: JsonValue): CheckedText {
-  const out = new TextBuffer(patch.end - patch.start);
+  // A long patch can have a short result, which is kept for each match.
+  const out = new TextBuffer(Math.min(patch.end - patch.start, FIRST_RESULT_BYTES));
   writeWithoutNulls(patch, out);
   // The check finds the depth.
   return checkText(out.buf, 0, out.end, patch.place.docs.hasher);

@@ -3,6 +3,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { reserveRecord } from '../../../engine/api/long-records.ts';
 import { runToEnd } from '../../../env/pauses.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { ValueSink } from '../../../storage/keyspace/data-type.ts';
@@ -78,8 +79,9 @@ export class LongValue implements ValueSource {
         floats === null ? text : yield* paidSteps(withFloatArrays(text, floats, checkDocumentBytes), sink.spend);
       checkDocumentBytes(this.checked.end - this.checked.start);
     } catch (error) {
-      if (!(error instanceof JsonError)) throw error;
-      this.checked = error;
+      if (error instanceof JsonError) this.checked = error;
+      else if (isAllocationFailure(error)) this.checked = new JsonError(ERR.NO_BUFFER);
+      else throw error;
       return;
     }
     if (this.isDocument) yield* buildDocument(this.checked, sink);

@@ -5,7 +5,9 @@
  *
  * All changes refer to the document as it was. One that lies inside a value which is replaced or removed has no effect.
  */
+
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
@@ -154,6 +156,8 @@ export class ChangePlan {
     if (bytes > 0) checkDocumentBytes(this.documentBytes + this.addedBytes);
     // What the edits replace is not known yet, so only their own bytes are certain.
     place.budget.checkValue(this.ks, this.addedBytes);
+    // Each edit of JSON.MERGE has a text of its own.
+    requireRoomToGrow(this.addedBytes - bytes, bytes);
     place.budget.spend(bytes);
     place.budget.hold(HEAP_BYTES_PER_EDIT);
     let pieces = this.nodes.get(place.node);

@@ -3,8 +3,10 @@
  * names. The order of members and the digits of numbers stay. Text that is compact already, as that of JSON.stringify,
  * is not copied.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { LastView } from '../../../../native-free-shm/bytes.ts';
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';
@@ -43,8 +45,8 @@ class OpenValues {
 
   growMembers(): void {
     const { starts, marks } = this;
-    this.starts = new Int32Array(2 * starts.length);
-    this.marks = new Int32Array(2 * starts.length);
+    // Both arrays are replaced together, so a refused allocation leaves their lengths equal.
+    [this.starts, this.marks] = [newArray(Int32Array, 2 * starts.length), newArray(Int32Array, 2 * starts.length)];
     this.starts.set(starts);
     this.marks.set(marks);
   }

@@ -2,6 +2,7 @@
  * Reads compact text: valid JSON without white space, in which each string has one spelling (check-text.ts). Stored
  * text may also have references in place of values (store/blocks.ts). Nothing here checks the bytes.
  */
+import { newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
 
 export const QUOTE = 34;
 export const COMMA = 44;
@@ -100,7 +101,7 @@ export const ESCAPED: Readonly<Record<number, number | undefined>> = {
 export function decodeString({ buf, start, end }: Text): Buffer {
   const inside = buf.subarray(start + 1, end - 1);
   if (!inside.includes(BACKSLASH)) return inside;
-  const out = Buffer.allocUnsafe(inside.length);
+  const out = newPooledBuffer(inside.length);
   let length = 0;
   for (let at = 0; at < inside.length; ) {
     const bytes = characterBytes(inside, at);

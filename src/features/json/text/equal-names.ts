@@ -2,7 +2,9 @@
  * Finds and removes members of an object that have the same name. `starts` has the offsets of its members in compact
  * text.
  */
+
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { COMMA, skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
@@ -50,7 +52,7 @@ function mayHaveEqualAmongMany(marks: Int32Array, first: number, end: number): b
 export function keptMembers(buf: Buffer, starts: Int32Array, hasher: HalfSipHash): Int32Array | null {
   const count = starts.length;
   const mask = 2 ** (33 - Math.clz32(count)) - 1;
-  const slots = new Int32Array(mask + 1);
+  const slots = newArray(Int32Array, mask + 1);
   let kept: Int32Array | null = null;
   for (let i = 0; i < count; i++) {
     const start = starts[i];

@@ -1,4 +1,5 @@
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import { newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import type { Text } from './compact-text.ts';
 
@@ -10,7 +11,7 @@ export interface TextSink {
   byte(value: number): void;
 }
 
-/** A growing buffer outside the JavaScript heap. Its bytes are buf[0, end). */
+/** A growing buffer outside the JavaScript heap. Its bytes are buf[0, end). It throws like `newBuffer`. */
 export class TextBuffer implements TextSink, Text {
   buf: Buffer;
   readonly start = 0;
@@ -20,7 +21,7 @@ export class TextBuffer implements TextSink, Text {
   /** `allow` gets the length of the text before the buffer grows for it, and may throw. */
   constructor(capacity: number = FIRST_BYTES, allow?: (bytes: number) => void) {
     this.allow = allow;
-    this.buf = Buffer.allocUnsafe(capacity);
+    this.buf = newPooledBuffer(capacity);
   }
 
   raw(buf: Buffer, start: number, end: number): void {
@@ -52,7 +53,7 @@ export class TextBuffer implements TextSink, Text {
   private reserve(bytes: number): void {
     if (this.end + bytes <= this.buf.length) return;
     this.allow?.(this.end + bytes);
-    const next = Buffer.allocUnsafe(Math.max(this.buf.length * 2, this.end + bytes));
+    const next = newPooledBuffer(Math.max(this.buf.length * 2, this.end + bytes));
     this.buf.copy(next, 0, 0, this.end);
     this.buf = next;
   }

@@ -1,7 +1,9 @@
 /**
  * The functions of expressions that need the values of all their arguments. `exists` and `case` are in expression.ts.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import { RealDate } from '../../../env/real-time.ts';
 import { distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
@@ -87,7 +89,7 @@ function contains(whole: Value, part: Value): number {
   if (wanted.length > text.length) return 0;
   // Entry i is the length of the longest start of `wanted` with which its first i characters end, without being all of
   // them.
-  const borders = new Int32Array(wanted.length + 1);
+  const borders = newArray(Int32Array, wanted.length + 1);
   const advanced = (matched: number, code: number): number => {
     while (matched > 0 && wanted.charCodeAt(matched) !== code) matched = borders[matched];
     return wanted.charCodeAt(matched) === code ? matched + 1 : 0;

@@ -1,5 +1,6 @@
 /** Turns the rows that leave a pipeline into pages (row-pages.ts). */
 
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -84,7 +85,7 @@ export class RowEncoder {
   }
 
   private endPage(): void {
-    this.pages.push(Buffer.from(this.out.buf.subarray(0, this.out.pos)));
+    this.pages.push(copyOf(this.out.buf, 0, this.out.pos));
     this.out.rewind(0);
   }
 }

@@ -8,6 +8,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
@@ -200,7 +201,7 @@ export class Dictionary extends Blocks {
 
   private setKey(space: number, text: string, start = 0, end = text.length): void {
     this.keyBytes = SPACE_BYTES + end - start;
-    const key = this.keyBytes > SHORT_KEY.length ? Buffer.allocUnsafeSlow(this.keyBytes) : SHORT_KEY;
+    const key = this.keyBytes > SHORT_KEY.length ? newBuffer(this.keyBytes) : SHORT_KEY;
     this.key = key;
     key[0] = space >> 8;
     key[1] = space;

@@ -9,6 +9,7 @@
  * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and
  *              may be repeated. Without memory it removes the document and marks the part as incomplete.
  */
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { type Budget, BudgetError } from '../../../engine/api/budget.ts';
@@ -325,7 +326,7 @@ export class IndexPart {
 
   private copyOfKey(doc: number): Key {
     const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
-    return { hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start };
+    return { hash, buf: copyOf(buf, start, end), start: 0, end: end - start };
   }
 
   private versionOf(key: Key, nowMs: number): Version {

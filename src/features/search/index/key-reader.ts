@@ -1,6 +1,9 @@
 /** Reads the fields of one hash or JSON document, under its shard's latch. All texts are latin1. */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { TYPE_HASH } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../../json/json-error.ts';
@@ -124,7 +127,7 @@ export class KeyReader {
     // The matches may also be the numbers of one vector.
     const all = matches[0].isNumber ? [matches] : matches;
     this.spend(all.length * (dimensions * NUMBER_BYTES.FLOAT32 + VALUE_BYTES));
-    const out = new Float64Array(all.length * dimensions);
+    const out = newArray(Float64Array, all.length * dimensions);
     for (const [i, one] of all.entries())
       readJsonVector(field, one, out.subarray(i * dimensions, (i + 1) * dimensions));
     return out;
@@ -139,6 +142,15 @@ export class KeyReader {
       const hashes = this.loadHashValue(name);
       return hashes === null ? null : this.copyText(hashes.vBuf, hashes.vStart, hashes.vEnd);
     }
+    try {
+      return this.jsonText(jsonPath);
+    } catch (error) {
+      // The step may have updated the index, and then only a CommandError keeps the process alive.
+      throw isAllocationFailure(error) ? new SearchError(ERR.NO_BUFFER) : error;
+    }
+  }
+
+  private jsonText(jsonPath: Path): string | null {
     const [match] = this.select(jsonPath);
     if (match === undefined) return null;
     this.checkCopy(loadedLength(match));

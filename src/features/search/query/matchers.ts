@@ -3,6 +3,7 @@
  * from the block of a document; `collect` only says which documents are worth a test.
  */
 
+import { newArray } from '../../../../native-free-shm/system-room.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { degreesOf, distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { distance, NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
@@ -128,7 +129,7 @@ export class Binder {
   distanceOf(doc: number, query: VectorQuery): number {
     const { field, vector } = query;
     const { numberType, metric } = field.vector!;
-    if (scratch.length !== vector.length) scratch = new Float64Array(vector.length);
+    if (scratch.length !== vector.length) scratch = newArray(Float64Array, vector.length);
     let exact = Number.NaN;
     if (this.part.index.isJson) exact = this.distanceOfCopies(doc, query);
     else if (this.reading(doc, (reader) => reader.vector(field, scratch))) exact = distance(metric, vector, scratch);

@@ -8,8 +8,10 @@
  *              by its name: the member up to the second 0.
  * Invariant 2: no score is NaN.
  */
+
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { joinBuffers } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LEX_END, LexRange } from '../../../storage/types/sorted-sets/score-range.ts';
@@ -48,7 +50,7 @@ function nameOfText(text: string): string {
 
 /** Returns the member of a suggestion whose text keeps invariant 1, in a buffer of its own. */
 export function memberOf({ text, score, payload }: Suggestion): Buffer {
-  const member = Buffer.concat([Buffer.from(nameOfText(text), 'latin1'), payload, Buffer.alloc(TAIL_BYTES)]);
+  const member = joinBuffers([Buffer.from(nameOfText(text), 'latin1'), payload, Buffer.alloc(TAIL_BYTES)]);
   member.writeUInt16LE(lettersOf(text).length, member.length - TAIL_BYTES);
   member.writeFloatLE(score, member.length - SCORE_BYTES);
   return member;
