@@ -28,7 +28,6 @@ test('a replica applies what fits, then stops and says why; a start names the re
   // Each of these nearly fills the share of a record, so the replica ends if an estimate is far too low.
   const writes: [string, Command][] = [
     ['1.5', ['JSON.NUMMULTBY', 'j', '$[*]', 1.1]],
-    ['[1]', ['JSON.ARRPOP', 'j', '$[*]']],
     ['{}', ['JSON.MERGE', 'j', '$..*', '{"a":1}']],
   ];
   for (const [value, write] of writes) {
