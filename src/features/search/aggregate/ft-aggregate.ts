@@ -4,20 +4,31 @@ import type { Budget } from '../../../engine/api/budget.ts';
 import { lowerCase } from '../definitions/schema.ts';
 import { eachHit, type Hit } from '../query/find-hits.ts';
 import { fieldToLoad, KEY_FIELD } from '../query/load-fields.ts';
+import { type LoadQuota, type ReplyRange, withLoadQuota } from '../query/load-quota.ts';
 import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
+import type { Query } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError, shown } from '../search-error.ts';
 import { CURSOR_SHARD, Cursors } from './cursors.ts';
 import { AggregateRequest, type CursorOptions, planStages, SCORE_PROPERTY } from './plan.ts';
 import { RowEncoder } from './row-encoder.ts';
 import { beginRows, copyRows } from './row-pages.ts';
-import { asNumber, numberText, type Row, rowBytes, type Value } from './row-values.ts';
-import { Pipeline, replyRangeOf } from './stages.ts';
+import { asNumber, ENTRY_BYTES, numberText, type Row, rowBytes, type Value } from './row-values.ts';
+import { finalSortOf, Pipeline, replyRangeOf } from './stages.ts';
+
+const ALL_ROWS: ReplyRange = { first: 0, end: Number.POSITIVE_INFINITY, isVerbatim: true };
+
+interface Aggregated {
+  readonly encoder: RowEncoder;
+  readonly total: number;
+  /** The rows of the reply, if a LoadQuota applied to them. The encoder lacks the rows that are not loaded. */
+  readonly hits: { key: string; isLoaded: boolean }[];
+}
 
 /** Runs the command in steps, from the word behind the index on. Throws SearchError, also after the timeout. */
 export function* ftAggregate(call: SearchCall): Steps {
-  const { index, words, reply, budget } = call;
+  const { index, words, budget } = call;
   const text = words.next('the query');
   const options = new QueryOptions(call.settings);
   const request = new AggregateRequest(words, options);
@@ -27,10 +38,34 @@ export function* ftAggregate(call: SearchCall): Steps {
     if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
     return value;
   };
+  const run = (quota: LoadQuota): Steps<Aggregated> => aggregate(call, request, query, parameter, quota);
+  const { encoder, total } = yield* withLoadQuota(budget, ALL_ROWS, run);
+  yield* replyRows(call, encoder, total, request.cursor);
+}
+
+/** Runs the query and its pipeline once. `quota` bounds the rows that wait in a final SORTBY. */
+function* aggregate(
+  call: SearchCall,
+  request: AggregateRequest,
+  query: Query,
+  parameter: (name: string) => string,
+  quota: LoadQuota,
+): Steps<Aggregated> {
+  const { index, reply, budget } = call;
   const given = query.distanceNames;
   const stages = yield* planStages(request, { index, given, budget, parameter, random32: call.ctx.random32 });
   const encoder = new RowEncoder(reply.resp, budget, 'wrapped', request.cursor?.count);
-  const pipeline = new Pipeline(stages, budget, (row) => encoder.add(row));
+  const sort = request.cursor === null ? finalSortOf(stages) : null;
+  if (sort !== null) sort.quota = quota;
+  const hits: Aggregated['hits'] = [];
+  const pipeline = new Pipeline(stages, budget, function* (row) {
+    const isLoaded = row.isStripped !== true;
+    if (sort !== null) {
+      budget.hold(ENTRY_BYTES + row.id.length);
+      hits.push({ key: row.id, isLoaded });
+    }
+    if (isLoaded) yield* encoder.add(row);
+  });
 
   const fields = [...request.loads].map(([name, source]) => fieldToLoad(call, source, name));
   const found = new FoundRows(budget, rowMaker(call, request, given));
@@ -45,7 +80,7 @@ export function* ftAggregate(call: SearchCall): Steps {
   }
   yield* call.timedSteps(query.timeoutMs, pipeline.feed(found.take()));
   yield* call.timedSteps(query.timeoutMs, pipeline.finish());
-  yield* replyRows(call, encoder, pipeline.total, request.cursor);
+  return { encoder, total: pipeline.total, hits };
 }
 
 /** The hits that wait for the release of the latch under which they were found. */

@@ -12,6 +12,8 @@ export interface Row {
    */
   readonly id: string;
   readonly values: Map<string, Value>;
+  /** True if a SortStage has kept only its sort keys. Such a row must not reach a reply. */
+  isStripped?: boolean;
 }
 
 const DIGITS = 12;

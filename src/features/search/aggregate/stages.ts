@@ -3,7 +3,7 @@
 import type { Budget } from '../../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../../engine/api/command-steps.ts';
 import { BestItems } from '../../vectors/best-items.ts';
-import type { ReplyRange } from '../query/load-quota.ts';
+import type { LoadQuota, ReplyRange } from '../query/load-quota.ts';
 import type { Expression } from './expression.ts';
 import type { Accumulator, Reducer } from './reducers.ts';
 import {
@@ -78,11 +78,15 @@ export interface SortKey {
 /** Sorts, and keeps only the first `max` rows. Rows that lack a property come last in both directions. */
 export class SortStage implements Stage {
   seen = 0;
+  /** Rows that do not fit this quota are stripped to their sort keys. */
+  quota: LoadQuota | null = null;
+  private readonly keys: readonly SortKey[];
   private readonly best: BestItems<Row>;
   private readonly budget: Budget;
 
   constructor(keys: readonly SortKey[], max: number, budget: Budget) {
     this.budget = budget;
+    this.keys = keys;
     this.best = new BestItems(max, (first, second) => {
       for (const { name, isDescending } of keys) {
         const [a, b] = [first.values.get(name) ?? null, second.values.get(name) ?? null];
@@ -99,8 +103,19 @@ export class SortStage implements Stage {
     const dropped = this.best.offer(row);
     if (dropped === row) return null;
     if (dropped !== undefined) this.budget.release(rowBytes(dropped));
+    if (this.quota !== null) this.applyQuota(this.quota, row, dropped);
     this.budget.hold(rowBytes(row));
     return null;
+  }
+
+  private applyQuota(quota: LoadQuota, row: Row, dropped: Row | undefined): void {
+    if (dropped !== undefined && dropped.isStripped !== true) quota.remove(dropped.id, textBytes(dropped));
+    const bytes = textBytes(row);
+    if (quota.admits(row.id, bytes)) return quota.add(row.id, bytes);
+    const sortKeys = this.keys.map(({ name }) => [name, row.values.get(name) ?? null] as const);
+    row.values.clear();
+    for (const [name, value] of sortKeys) row.values.set(name, value);
+    row.isStripped = true;
   }
 
   *rest(): Iterable<Row | typeof NO_LATCH> {
@@ -114,6 +129,20 @@ export class SortStage implements Stage {
       yield row;
     }
   }
+}
+
+/** Returns a lower bound of the bytes that a row takes in a reply. */
+function textBytes({ values }: Row): number {
+  let bytes = 0;
+  for (const [name, value] of values) bytes += name.length + (typeof value === 'string' ? value.length : 0);
+  return bytes;
+}
+
+/** Returns the first stage that keeps rows, if it sorts them and only LIMIT follows. Otherwise returns null. */
+export function finalSortOf(stages: readonly Stage[]): SortStage | null {
+  const at = stages.findIndex((stage) => stage.rest !== undefined);
+  const stage = stages[at];
+  return stage instanceof SortStage && replyRangeOf(stages.slice(at + 1)) !== null ? stage : null;
 }
 
 interface Group {

@@ -40,14 +40,17 @@ export class LoadQuota {
     return this.freeBytes >= 0 || this.selected.has(key);
   }
 
-  /** Call it before a hit grows to `bytes`. Throws QuotaExceeded, or for a selected key the error of the reply limit. */
-  check(key: string, bytes: number): void {
+  /** Returns true if a hit may grow to `bytes`. For a selected key it throws the error of the reply limit instead. */
+  admits(key: string, bytes: number): boolean {
     const counted = this.selected.get(key);
     if (counted !== undefined) this.checkSelected(this.selectedBytes - counted + bytes);
-    else if (bytes > this.freeBytes) {
-      this.freeBytes = Number.NEGATIVE_INFINITY;
-      throw new QuotaExceeded();
-    }
+    else if (bytes > this.freeBytes) this.freeBytes = Number.NEGATIVE_INFINITY;
+    return this.mayLoad(key);
+  }
+
+  /** Works like `admits`, but throws QuotaExceeded in place of returning false. */
+  check(key: string, bytes: number): void {
+    if (!this.admits(key, bytes)) throw new QuotaExceeded();
   }
 
   /** Counts a loaded hit. A selected key counts once, although both searches of FT.HYBRID can load it. */

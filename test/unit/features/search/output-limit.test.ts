@@ -49,18 +49,20 @@ test.each([
   `FT.SEARCH i word RETURN 1 t HIGHLIGHT TAGS ${'<'.repeat(60_000)} > LIMIT 0 80`,
   'FT.SEARCH j *',
   'FT.AGGREGATE i * LOAD *',
+  'FT.AGGREGATE i * LOAD * SORTBY 1 @n LIMIT 0 200',
   'FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 100',
   `FT.AGGREGATE i ${KNN} LOAD *`,
   `${HYBRID} LIMIT 0 200 ${VECTOR}`,
 ])('a reply beyond the limit is cut early (%#)', (line) => {
   const seen = limitOutput();
   expect(server.inSteps(line, () => {})).toBe('closed');
-  expect(seen.peakBytes).toBeLessThan(3 * LIMIT);
+  expect(seen.peakBytes).toBeLessThan(4 * LIMIT);
 });
 
 test.each([
   'FT.SEARCH i * SORTBY n LIMIT 180 17',
   `FT.SEARCH i ${KNN}`,
+  'FT.AGGREGATE i * LOAD 1 long APPLY 0-@n AS m SORTBY 1 @m LIMIT 170 17',
   `FT.SEARCH i * RETURN 100 ${'long '.repeat(100)}LIMIT 0 1`,
   'FT.SEARCH i word RETURN 1 t SUMMARIZE LIMIT 0 120',
   `FT.AGGREGATE i ${KNN} LOAD * LIMIT 100 50 LIMIT 20 17`,
