@@ -59,7 +59,7 @@ const BEFORE_MERGE = [
   'test/e2e/embedded-replica/options-and-threads.test.ts',
   'test/e2e/features/{*-clients,feature-list,vector-graphs}.test.ts',
   'test/e2e/fuzz/{command-reach,records-fuzz}.test.ts',
-  'test/e2e/health/{crowded-server,skein-health}.test.ts',
+  'test/e2e/health/{crowded-server,skein-health,slow-disk}.test.ts',
   'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',
   'test/e2e/migrate/keys-of-slots.test.ts',
   'test/e2e/moving/{migrate-safety,other-state}.test.ts',

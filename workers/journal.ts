@@ -4,7 +4,6 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../native-free-shm/sync/doorbell.ts';
-import { LatencyEvents } from '../src/engine/stats/latency-events.ts';
 import { systemClock } from '../src/env/clock.ts';
 import { systemFiles } from '../src/env/files.ts';
 import { Committer } from '../src/storage/journal/committer.ts';
@@ -14,21 +13,9 @@ export interface JournalThreadData {
   journal: JournalMemory;
   /** Doorbells by thread number, `stride` Int32 words apart, the first at word `first`. */
   doorbells: { memory: SharedArrayBuffer; first: number; stride: number; threads: number };
-  /** What LATENCY needs: the event log, the numeric settings, and the index of the threshold among them. */
-  latency?: { events: SharedArrayBuffer; numbers: SharedArrayBuffer; threshold: number };
 }
 
-const { journal, doorbells, latency } = workerData as JournalThreadData;
-
-/** Returns a function that records slow syncs for LATENCY. */
-function latencyNoter(to: NonNullable<JournalThreadData['latency']>): (ms: number) => void {
-  const numbers = new Float64Array(to.numbers);
-  const events = new LatencyEvents(to.events);
-  return (ms) => {
-    const thresholdMs = numbers[to.threshold];
-    if (thresholdMs > 0 && ms >= thresholdMs) events.add('aof-fsync-always', ms, systemClock.wallMs());
-  };
-}
+const { journal, doorbells } = workerData as JournalThreadData;
 
 function runCommitter(): void {
   const words = new Int32Array(journal.control);
@@ -44,7 +31,6 @@ function runCommitter(): void {
     clock: systemClock,
     ring: (thread) => threads[thread].ring(),
     report: (report) => parentPort!.postMessage(report),
-    syncedForAlways: latency && latencyNoter(latency),
   });
   parentPort!.postMessage('running');
   while (Atomics.load(words, GLOBAL.stop) === 0) bell.waitSync(committer.tick());

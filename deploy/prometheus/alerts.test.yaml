@@ -295,3 +295,14 @@ tests:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations: {summary: a has found a member with an old copy of its disk, runbook: 'docs/guide/runbooks.md#skeinraftstaledisk'}
       - {alertname: SkeinRaftStaleDisk, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_disk_slow{instance="a",cause="always"}', values: 0x19 1x19 0x19}
+    alert_rule_test:
+      - {alertname: SkeinDiskSlow, eval_time: 19m}
+      - alertname: SkeinDiskSlow
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, cause: always, severity: warning}
+            exp_annotations: {summary: a has a slow disk (always), runbook: 'docs/guide/runbooks.md#skeindiskslow'}
+      - {alertname: SkeinDiskSlow, eval_time: 59m}

@@ -183,3 +183,10 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has found a member with an old copy of its disk'
           runbook: docs/guide/runbooks.md#skeinraftstaledisk
+      - alert: SkeinDiskSlow
+        expr: avg_over_time(skein_disk_slow[5m]) > 0.25
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has a slow disk ({{ $labels.cause }})'
+          runbook: docs/guide/runbooks.md#skeindiskslow

@@ -94,6 +94,12 @@ export const OWN_SETTINGS = [
     'For which server DUMP and redis-cli --rdb write. What it lacks is left out, also by MIGRATE to it. skein = leave nothing out.',
     { implemented: true },
   ),
+  yesNo(
+    'aof-strict-everysec',
+    'no',
+    'What everysec does when fsync is slow. yes = writes wait, so a power failure loses at most two seconds of writes. no = keep serving and warn, as Redis does.',
+    { implemented: true },
+  ),
   custom(
     'durability-rule',
     new DurabilityRulesCodec(),

@@ -18,6 +18,8 @@ export interface ServerSettings {
   'shard-appendfsync'?: string | readonly string[];
   /** For which server DUMP and redis-cli --rdb write. What it lacks is left out, also by MIGRATE to it. skein = leave nothing out. Default: skein. */
   'dump-dialect'?: 'skein' | 'redis-7' | 'redis-7.4' | 'redis-8' | 'valkey-9';
+  /** What everysec does when fsync is slow. yes = writes wait, so a power failure loses at most two seconds of writes. no = keep serving and warn, as Redis does. Default: no. */
+  'aof-strict-everysec'?: boolean | 'yes' | 'no';
   /** Durability of some keys: a pattern (as in KEYS) or db:<number>, then none (not in the append-only file), everysec or always. The first match decides. Can be given several times. Default: none. */
   'durability-rule'?: string | readonly string[];
   /** Memory limit for some keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and a policy as in maxmemory-policy, which is the default. A key belongs to the first rule that matches. Keys of a rule with noeviction are not evicted for maxmemory either. Can be given several times. Default: none. */

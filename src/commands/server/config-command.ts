@@ -94,6 +94,7 @@ export function configResetstat(session: Session, _args: Args, reply: ReplyWrite
   errorStats.reset();
   slotLoads.reset();
   latencyHistograms.reset();
+  session.server.diskWaits.reset();
   reply.ok();
 }
 

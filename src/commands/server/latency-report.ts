@@ -2,6 +2,8 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LatencyEvent, LatencySeries } from '../../engine/stats/latency-events.ts';
+import { describeDiskWaits } from '../../engine/stats/slow-disk.ts';
+import type { DiskWaitStats } from '../../storage/journal/disk-waits.ts';
 
 const GRAPH_COLUMNS = 80;
 /** Characters for the height of a column within a line, the lowest first. */
@@ -53,6 +55,11 @@ const ADVICE: Record<LatencyEvent, string> = {
   'aof-write': 'Writing to the journal files blocks: the disk is busy or slow. Other programs should leave it alone.',
   'aof-fsync-always':
     'Syncing the journal takes long, and with appendfsync always replies wait for it. Use a faster disk, or appendfsync everysec.',
+  'aof-write-pending-fsync':
+    'Syncs are more than two seconds behind, so writes wait. Use a faster disk, or aof-strict-everysec no if a power failure may lose more.',
+  'aof-rename':
+    'Replacing the journal files in a rewrite takes long. Use a faster disk, or raise auto-aof-rewrite-min-size to rewrite less often.',
+  'log-fsync': 'Writing and syncing the replicated log takes long, and commits wait for it. Use a faster disk.',
   'active-defrag-cycle':
     'Defragmentation works for a millisecond at a time, so the machine probably gave this process too little time. Look for swapping, or lower active-defrag-cycle-max.',
 };
@@ -71,14 +78,35 @@ function stats({ event, samples, highestMs }: LatencySeries, nowMs: number): str
   return `${event}: ${samples.length} spikes, one every ${every} seconds; mean ${Math.round(average)} ms, mean deviation ${Math.round(deviation)} ms, worst ever ${highestMs} ms.`;
 }
 
-/** Returns the text of LATENCY DOCTOR: statistics and advice for each event, or why there are no events. */
-export function latencyReport(events: readonly LatencySeries[], settings: SettingsStore, nowMs: number): string {
+/** Describes the slow waits for the disk, or returns '' if there were none. */
+function diskReport(waits: readonly DiskWaitStats[]): string {
+  const slow = waits.filter(({ slowWaits, isSlow }) => isSlow || slowWaits > 0);
+  if (slow.length === 0) return '';
+  const title = slow.some(({ isSlow }) => isSlow) ? 'The disk is slow now' : 'The disk has been slow at times';
+  const lines = slow.map((one) => `- ${one.cause}: ${describeDiskWaits(one)}`);
+  const advice =
+    'Look for other programs that use the disk, or use a faster one. CONFIG RESETSTAT clears these counts.';
+  return `${title}:\n\n${lines.join('\n')}\n\n${advice}\n\n`;
+}
+
+/**
+ * Returns the text of LATENCY DOCTOR: statistics and advice for each event, or why there are no events. A slow disk is
+ * reported at any latency-monitor-threshold, because the default of 0 records no events.
+ */
+export function latencyReport(
+  events: readonly LatencySeries[],
+  waits: readonly DiskWaitStats[],
+  settings: SettingsStore,
+  nowMs: number,
+): string {
   const threshold = settings.number('latency-monitor-threshold');
+  const disk = diskReport(waits);
   if (events.length === 0) {
-    if (threshold > 0) return `No event has taken ${threshold} ms or longer. No latency problem was found.\n`;
-    return 'Latency monitoring is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n';
+    if (threshold === 0)
+      return `${disk}Latency monitoring is off. CONFIG SET latency-monitor-threshold <milliseconds> turns it on.\n`;
+    return disk || `No event has taken ${threshold} ms or longer. No latency problem was found.\n`;
   }
   const lines = events.map((series, i) => `${i + 1}. ${stats(series, nowMs)}`);
   const advice = events.map(({ event }) => `- ${event}: ${ADVICE[event]}`);
-  return `Spikes of latency, by kind of event:\n\n${lines.join('\n')}\n\nAdvice:\n\n${advice.join('\n')}\n`;
+  return `${disk}Spikes of latency, by kind of event:\n\n${lines.join('\n')}\n\nAdvice:\n\n${advice.join('\n')}\n`;
 }

@@ -43,8 +43,8 @@ export function latencyGraph(session: Session, args: Args, reply: ReplyWriter): 
 }
 
 export function latencyDoctor(session: Session, _args: Args, reply: ReplyWriter): void {
-  const { latencyEvents, settings } = session.server;
-  reply.verbatim(latencyReport(latencyEvents.all(), settings, session.server.nowMs()), 'txt');
+  const { latencyEvents, diskWaits, settings } = session.server;
+  reply.verbatim(latencyReport(latencyEvents.all(), diskWaits.all(), settings, session.server.nowMs()), 'txt');
 }
 
 /** Maps each shown name to the ids of the commands that count for it. Hidden subcommands count for their container. */

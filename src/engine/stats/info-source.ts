@@ -7,6 +7,7 @@ import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
+import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { ClientRecords } from './client-records.ts';
 import type { CommandStats } from './command-stats.ts';
 import type { ErrorStats } from './error-stats.ts';
@@ -73,6 +74,7 @@ export interface InfoSource {
   readonly replication: InfoReplication;
   readonly infoSections: readonly InfoSection[];
   readonly health: HealthSource;
+  readonly diskWaits: DiskWaits;
   readonly features: FeatureContext;
   /** The links to other nodes. A feature that has some sets it. */
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };

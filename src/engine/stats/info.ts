@@ -18,6 +18,7 @@ import { MemoryUse, slotIndexBytes, sum, tableBytes } from './memory-use.ts';
 import { modulesSection } from './modules.ts';
 import { SAVE, writtenKeys } from './save-state.ts';
 import type { CounterName } from './server-counters.ts';
+import { addDiskWaitFields } from './slow-disk.ts';
 
 const SECONDS_PER_DAY = 86_400;
 
@@ -254,11 +255,13 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.zeros('module_fork_in_progress', 'module_fork_last_cow_size');
   if (source.loading || source.asyncLoading) loading(source, fields);
   if (!enabled) return;
+  addDiskWaitFields(source.diskWaits, fields);
   fields.add('aof_base_size', saves[SAVE.baseBytes]);
   fields.add('aof_current_size', saves[SAVE.baseBytes] + sum(journals, (journal) => journal.fileBytes()));
   fields.add('aof_pending_rewrite', saves[SAVE.rewriteScheduled]);
   fields.add('aof_pending_bio_fsync', journals.filter((journal) => journal.written() > journal.durable()).length);
   fields.add('aof_delayed_fsync', source.syncStatistic('delayedSyncs'));
+  fields.add('aof_fsync_lag_ms', source.diskWaits.syncLagMs());
   fields.add('aof_fsyncs', source.syncStatistic('syncs'));
   fields.add('aof_fsync_usec', Math.round(source.syncStatistic('syncMs') * 1000));
   fields.add('aof_group_commits', source.syncStatistic('commits'));

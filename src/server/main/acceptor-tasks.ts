@@ -1,5 +1,7 @@
 /** The periodic tasks of the acceptor, which run once in the process. To add one, add it to the list. */
 
+import { LatencyEvents } from '../../engine/stats/latency-events.ts';
+import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
 import { TlsReload } from '../net/tls/tls-reload.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
@@ -7,6 +9,7 @@ import { WATCH_EVERY_MS } from '../persistence/directory-watch.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { Acceptor } from './acceptor.ts';
 import { dialectWarnings } from './dialect-warnings.ts';
+import { SlowDiskReport } from './slow-disk-report.ts';
 
 /** Returns a new list of the tasks. It does not schedule them. */
 export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
@@ -19,6 +22,13 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     log,
     store: new TlsStore(acceptor.memory.tls),
     clock: acceptor.host.clock,
+  });
+  const slowDisk = new SlowDiskReport({
+    waits: new DiskWaits(acceptor.memory.journal, acceptor.host.clock),
+    events: new LatencyEvents(acceptor.memory.latencyEvents),
+    log,
+    thresholdMs: () => settings.number('latency-monitor-threshold'),
+    wallMs: acceptor.host.clock.wallMs,
   });
   return [
     {
@@ -52,6 +62,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
       run: () => acceptor.newConnections.releaseHeld(),
     },
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
+    { name: 'report waits for the disk', everyMs: 100, run: (nowMs) => slowDisk.tick(nowMs) },
     { name: 'reload TLS certificates that have changed', everyMs: 100, run: (nowMs) => tlsReload.tick(nowMs) },
     dialectWarnings(counters, log),
   ];

@@ -3,7 +3,6 @@
 import type { Worker } from 'node:worker_threads';
 import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
-import { INDEX } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { errnoText, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
@@ -52,10 +51,9 @@ export class JournalThreads {
   start(): void {
     if (this.deps.memory.journal.feedsKeeper) return;
     const { threads } = this.deps;
-    const { journal, shared, latencyEvents, settings } = this.deps.memory;
+    const { journal, shared } = this.deps.memory;
     const doorbells = { memory: shared.process, first: PROCESS.doorbells, stride: DOORBELL_WORDS, threads };
-    const latency = { events: latencyEvents, numbers: settings.values, threshold: INDEX['latency-monitor-threshold'] };
-    const thread = this.startThread('journal', { journal, doorbells, latency }, 'skein-journal', 'the journal thread');
+    const thread = this.startThread('journal', { journal, doorbells }, 'skein-journal', 'the journal thread');
     this.hasStarted = true;
     const { host } = this.deps;
     this.running = new Promise((resolve) => {
@@ -77,7 +75,7 @@ export class JournalThreads {
     try {
       this.startIfNeeded();
     } catch (error) {
-      // CONFIG SET has seen enough memory, but it is gone. Writes wait for the next try as they do for a slow disk.
+      // CONFIG SET has seen enough memory, but it is gone. Nothing is synced until a later attempt succeeds.
       if (!isSystemError(error)) throw error;
       if (!this.hasWarned) this.deps.log.line('warning', `The journal thread cannot start yet: ${error.message}`);
       this.hasWarned = true;

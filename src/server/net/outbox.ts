@@ -160,8 +160,6 @@ export class Outbox {
    * True while pushes are being staged that must overtake the last staged range, which therefore cannot be sent yet.
    */
   private isOvertaken = false;
-  /** An optional wrapper that times the drains of `flush`, for LATENCY. */
-  watchDrain: ((drain: () => number) => number) | null = null;
 
   constructor(deps: OutboxDeps) {
     this.deps = deps;
@@ -335,7 +333,7 @@ export class Outbox {
     }
     this.waitingStaged = false;
     this.commitWait.announceTickets();
-    const busy = this.watchDrain === null ? this.drain() : this.watchDrain(this.drain);
+    const busy = this.drain();
     if (busy >= 0) this.flushAfter(busy);
     else this.sendStaged();
   };
@@ -402,7 +400,7 @@ export class Outbox {
    * Drains the journals that the staged outputs need. Returns a shard whose journal another thread is writing. Returns
    * -1 if all are written, or if the disk is broken, which `mayLeave` takes into account.
    */
-  private readonly drain = (): number => {
+  private drain(): number {
     let busy = -1;
     if (this.drainsNeeded === 0) return busy;
     for (let shard = 0; shard < this.drainNeeded.length; shard++) {
@@ -414,7 +412,7 @@ export class Outbox {
       } else busy = shard;
     }
     return busy;
-  };
+  }
 
   /**
    * Returns true if another thread has written all that the journal held at the first call. A busy journal might never

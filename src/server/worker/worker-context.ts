@@ -102,6 +102,7 @@ export function workerContext(
     averageTtl: (db) => lifetimeOf(db, access.spaces, access.headers),
     latchWaits: (shard) => access.latches[shard].waits(),
     syncStatistic: (name) => durability.control.statistic(name),
+    diskWaits: durability.waits,
     diskBroken: () => durability.diskBroken(),
     pauseState: () => access.pauseState(),
     clockMicros: worker.host.nowMicros,

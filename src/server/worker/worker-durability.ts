@@ -1,6 +1,7 @@
 /** The journals as a worker sees them: errors of the disk, syncs, and waits for durable positions. */
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
+import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { GroupCommit } from '../../storage/journal/group-commit.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
@@ -13,15 +14,14 @@ import type { Durability } from '../net/outbox.ts';
 export class WorkerDurability implements Durability {
   readonly journals: readonly Journal[];
   readonly control: JournalControl;
+  readonly waits: DiskWaits;
   private readonly groupCommit: GroupCommit;
   private readonly thread: number;
   private readonly feedsKeeper: boolean;
 
-  /** `syncedForAlways` is called when a sync that replies wait for has run on this thread. */
-  constructor(memory: JournalMemory, access: ShardAccess, thread: number, syncedForAlways: (ms: number) => void) {
+  constructor(memory: JournalMemory, access: ShardAccess, thread: number) {
     this.thread = thread;
     this.feedsKeeper = memory.feedsKeeper;
-    this.journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     this.control = new JournalControl(memory);
     this.groupCommit = new GroupCommit({
       memory,
@@ -30,8 +30,12 @@ export class WorkerDurability implements Durability {
       // This thread is woken too: the group commit has used up its registration, and replies that it held earlier wait
       // for the wake-up.
       ring: (waiter) => access.doorbells[waiter].ring(),
-      syncedForAlways,
     });
+    this.waits = this.groupCommit.waits;
+    this.journals = Array.from(
+      { length: memory.shards },
+      (_, shard) => new Journal(memory, shard, systemFiles, this.waits),
+    );
   }
 
   isAlways(shard: number): boolean {
@@ -39,8 +43,20 @@ export class WorkerDurability implements Durability {
   }
 
   awaitDurable(positions: readonly number[] = []): void {
+    this.awaitGroupCommit(positions, 'always');
+  }
+
+  /** Has this worker woken when writes that a lagging journal has stopped can try again. */
+  awaitCatchUp(): void {
+    const nowMs = systemClock.monotonicMs();
+    this.awaitGroupCommit([], this.journals.some((journal) => journal.syncLate(nowMs)) ? 'strict' : 'backlog');
+  }
+
+  private awaitGroupCommit(positions: readonly number[], cause: 'always' | 'strict' | 'backlog'): void {
     // The keeper was woken when the journals were drained.
     if (this.feedsKeeper) return this.control.register(this.thread);
+    // The group commit that wakes this thread ends the wait. Without a journal no group commit may ever run.
+    if (this.journals[0].enabled) this.waits.begin(cause);
     for (let i = 0; i < positions.length; i += 2) this.control.requestSyncOf(positions[i]);
     // A worker that syncs wakes the threads that registered before it finished. They can run the next sync themselves.
     this.control.register(this.thread);

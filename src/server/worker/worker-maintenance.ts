@@ -55,7 +55,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
       dispatcher.publish();
       return more;
     });
-    latency.time('aof-write', () => durability.drainAll());
+    durability.drainAll();
     if (!hasMore && shards.isKeptOut) hurry();
     if (!hasMore || scheduled) return;
     scheduled = true;

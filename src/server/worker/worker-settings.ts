@@ -16,7 +16,7 @@ function mayHoldReplies({ settings }: WorkerThread): boolean {
 
 /** Must run on the worker's own thread. It copies what `worker.settings` has now. */
 export function copySettings(worker: WorkerThread): void {
-  const { settings, executor, dispatcher, outbox, latency, limits, pushes, slowScripts } = worker;
+  const { settings, executor, dispatcher, latency, limits, pushes, slowScripts } = worker;
   readSizeLimits(settings, worker.access.limits);
   readConnectionLimits(settings, limits);
   worker.server.hotKeys.refresh();
@@ -36,7 +36,7 @@ export function copySettings(worker: WorkerThread): void {
   executor.ctx.keyChanges.isOn = executor.batch.replies !== null || mayHoldReplies(worker);
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
-  outbox.watchDrain = latency.thresholdMs > 0 ? (drain) => latency.time('aof-write', drain) : null;
+  for (const journal of worker.durability.journals) journal.isStrict = settings.flag('aof-strict-everysec');
   // A threshold of 0 means never.
   slowScripts.busyAfterMs = settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY;
   const eventBits = eventBitsOf(settings.text('notify-keyspace-events'));

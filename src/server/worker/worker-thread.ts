@@ -144,9 +144,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.maxWorkers + 1);
     this.counters = this.allCounters.own(worker);
     this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
-    const durability = (this.durability = new WorkerDurability(start.journal, access, thread, (ms) =>
-      this.latency.record('aof-fsync-always', ms),
-    ));
+    const durability = (this.durability = new WorkerDurability(start.journal, access, thread));
     const users = threadUsers(start.users, commands, settings, access);
     this.replication = new StreamLog(start.replication, (to) => access.wakeWorker(to));
     const control = (this.control = new WorkerControl(host, start, port, access, settings, users, this.featureParts));
@@ -188,7 +186,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
         this.readClock();
         this.blocked.expire();
       }),
-      awaitJournal: (positions) => durability.awaitDurable(positions),
+      awaitJournal: (positions) => (positions ? durability.awaitDurable(positions) : durability.awaitCatchUp()),
       awaitShardTime: () => this.maintenance.hurry(),
       fail: (error) => control.die(error),
       hidesUserData: () => hidesUserData(settings),

@@ -2,8 +2,8 @@
  * The logic of the journal thread (workers/journal.ts): when group commits are due, and new attempts after failed
  * writes. One object per process.
  *
- * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is slow or
- *              broken.
+ * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is broken
+ *              or, with aof-strict-everysec, slow.
  */
 import { GroupCommit, type GroupCommitDeps } from './group-commit.ts';
 import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';

@@ -29,13 +29,12 @@
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';
 import { CommitLog } from './commit-log.ts';
+import { DELAYED_SYNC_MS, DiskWaits } from './disk-waits.ts';
 import { Journal } from './journal.ts';
 import { JournalControl } from './journal-control.ts';
 import { GLOBAL, JOURNAL_STATE, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
 import { SyncLanes } from './sync-lanes.ts';
 
-/** Longer syncs are counted as delayed. */
-const DELAYED_SYNC_MS = 2000;
 /** Workers leave rounds to the journal thread if syncs take longer, because their clients would wait. */
 const FAST_SYNC_MS = 1;
 
@@ -45,13 +44,12 @@ export interface GroupCommitDeps {
   clock: Clock;
   /** Wakes a thread that waits for a durable position. */
   ring: (thread: number) => void;
-  /** Called after syncs under `always`, with their duration. */
-  syncedForAlways?: (ms: number) => void;
 }
 
 /** Runs group commits for all journals on the calling thread. */
 export class GroupCommit {
   readonly control: JournalControl;
+  readonly waits: DiskWaits;
   readonly journals: Journal[] = [];
   readonly words: JournalWords[] = [];
   private readonly deps: GroupCommitDeps;
@@ -75,13 +73,14 @@ export class GroupCommit {
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control);
     this.control = new JournalControl(memory);
+    this.waits = new DiskWaits(memory, deps.clock);
     this.lanes = new SyncLanes(memory, deps.files);
     this.heads = new Float64Array(memory.shards);
     this.ends = new Float64Array(memory.shards);
     this.commitLog = new CommitLog(memory, this.words, deps.files);
     this.requested = new Uint8Array(memory.shards);
     for (let shard = 0; shard < memory.shards; shard++) {
-      this.journals.push(new Journal(memory, shard, deps.files));
+      this.journals.push(new Journal(memory, shard, deps.files, this.waits));
       this.words.push(new JournalWords(memory, shard));
     }
   }
@@ -102,6 +101,7 @@ export class GroupCommit {
   runIfFast(): void {
     const last = this.f64[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs];
     if (last === 0 || last > FAST_SYNC_MS || this.control.state !== 0 || !this.take()) return;
+    this.waits.begin('always');
     this.finish(false, false);
   }
 
@@ -231,7 +231,9 @@ export class GroupCommit {
     if (shards.length === 0) return true;
     const { clock } = this.deps;
     const begin = clock.uptimeMs();
+    this.waits.begin('fsync');
     const failed = this.lanes.sync(fds);
+    this.waits.end('fsync');
     if (failed >= 0) {
       this.control.reportSyncFailure(shards[failed], this.lanes.errno);
       // Threads that register later see the state.
@@ -239,8 +241,6 @@ export class GroupCommit {
       return false;
     }
     const took = clock.uptimeMs() - begin;
-    const always = shards.some((shard) => this.words[shard].i32[this.words[shard].policy] === POLICY.always);
-    if (always) this.deps.syncedForAlways?.(took);
     this.statistic(SYNC_STATISTIC.syncs, fds.length);
     this.statistic(SYNC_STATISTIC.commits, 1);
     this.statistic(SYNC_STATISTIC.syncMs, took);
@@ -265,6 +265,9 @@ export class GroupCommit {
 
   /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */
   wakeWaiters(): void {
+    this.waits.end('always');
+    this.waits.end('strict');
+    this.waits.end('backlog');
     this.control.wakeWaiters(this.deps.ring);
   }
 

@@ -17,6 +17,7 @@ import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { errnoOf, type Files, writeAllParts } from '../../env/files.ts';
 import { headerCrc, MAX_HEADER_BYTES, writeHeaderCrc, writeHeaderFields } from './batch-header.ts';
+import type { DiskWaits } from './disk-waits.ts';
 import {
   GLOBAL,
   JOURNAL_STATE,
@@ -49,8 +50,10 @@ export class JournalDrain {
   private readonly chain: ChainReader;
   private readonly files: Files;
   private readonly bell: Doorbell;
+  private readonly waits: DiskWaits | null;
 
-  constructor(memory: JournalMemory, words: JournalWords, shard: number, files: Files) {
+  constructor(memory: JournalMemory, words: JournalWords, shard: number, files: Files, waits: DiskWaits | null) {
+    this.waits = waits;
     this.words = words;
     this.i32 = words.i32;
     this.f64 = words.f64;
@@ -68,7 +71,9 @@ export class JournalDrain {
       if (!failed && Atomics.load(i32, words.headLow) === Atomics.load(i32, words.writtenLow)) return true;
       if (failed && !retry) return false;
       if (Atomics.compareExchange(i32, words.drain, 0, 1) !== 0) return false;
+      this.waits?.beginWrite(words);
       const done = this.writePublished();
+      this.waits?.endWrite(words);
       releaseWord(i32, words.drain);
       if (!done) return false;
     }

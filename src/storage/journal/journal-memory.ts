@@ -86,6 +86,8 @@ export const GLOBAL = {
   commitLogErrno: 57,
   /** The words of the sync lanes. */
   lanes: 256,
+  /** The statistics of disk-waits.ts, after the words of MAX_LANES lanes. */
+  diskWaits: 768,
 } as const;
 /** Float64 words of the global area. */
 export const GLOBAL_F64 = { commitLogEnd: 104 } as const;
@@ -138,6 +140,7 @@ const SHARD_BYTE = {
   salt: 172,
   partTail: 176,
   writeError: 180,
+  writeStart: 184,
   // Group commits use these.
   durable: 192,
   synced: 200,
@@ -262,6 +265,7 @@ export class JournalWords implements ChainWords {
   readonly salt: number;
   readonly partTail: number;
   readonly writeError: number;
+  readonly writeStart: number;
   readonly policy: number;
   readonly syncRequested: number;
   readonly blockTable: number;
@@ -300,6 +304,7 @@ export class JournalWords implements ChainWords {
     this.salt = word(SHARD_BYTE.salt);
     this.partTail = word(SHARD_BYTE.partTail);
     this.writeError = word(SHARD_BYTE.writeError);
+    this.writeStart = word(SHARD_BYTE.writeStart);
     this.policy = word(SHARD_BYTE.policy);
     this.syncRequested = word(SHARD_BYTE.syncRequested);
     this.blockTable = word(DATA_OFFSET + PART_RING * PART_WORDS * 8);
@@ -324,6 +329,12 @@ export class JournalWords implements ChainWords {
    */
   loadPosition(index: number): number {
     return Number(Atomics.load(this.i64, index));
+  }
+
+  /** Returns the age of the oldest unsynced record, or 0 if there is none. `nowMs` is monotonic. */
+  unsyncedAgeMs(nowMs: number): number {
+    const since = this.f64[this.syncingSince] || this.f64[this.unsyncedSince];
+    return since === 0 ? 0 : nowMs - since;
   }
 
   storePosition(index: number, position: number): void {

@@ -20,6 +20,7 @@
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import { errnoText, type Files } from '../../env/files.ts';
 import { ChangeTable } from './change-table.ts';
+import type { DiskWaits } from './disk-waits.ts';
 import { JournalDrain } from './journal-drain.ts';
 import {
   GLOBAL,
@@ -40,7 +41,7 @@ const MAX_UNASKED_BYTES = 2 * 2 ** 20;
 const MAX_LINE_BYTES = 1000;
 /** Writes wait while the ring of parts has fewer free entries. Each running operation adds at most one. */
 const PART_SLACK = 128;
-/** With everysec, writes wait while the oldest unsynced record is older than this. */
+/** With aof-strict-everysec, writes wait while the oldest unsynced record is older than this. */
 export const MAX_UNSYNCED_MS = 2000;
 
 const MARK_WORD = '#SKEIN-TX ';
@@ -56,6 +57,8 @@ export class Journal extends RecordLog {
   readonly feedsKeeper: boolean;
   /** After `reserve` has failed: true if the records are too long for any journal, false if memory is short. */
   isChainFull = false;
+  /** This thread's copy of the setting aof-strict-everysec. */
+  isStrict = false;
   private readonly words: JournalWords;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
@@ -67,8 +70,8 @@ export class Journal extends RecordLog {
   /** The monotonic time of the operation whose records are appended. */
   private nowMs = 0;
 
-  /** `files` is what drain() writes with. */
-  constructor(memory: JournalMemory, shard: number, files: Files) {
+  /** `files` is what drain() writes with. Threads that clients wait for pass `waits`, to measure the disk. */
+  constructor(memory: JournalMemory, shard: number, files: Files, waits: DiskWaits | null = null) {
     const words = new JournalWords(memory, shard);
     super(memory.pools[shard], memory, words);
     this.shard = memory.firstShard + shard;
@@ -79,7 +82,7 @@ export class Journal extends RecordLog {
     this.f64 = words.f64;
     this.capacityBytes = memory.blocks * memory.blockBytes;
     this.backlogBytes = memory.backlogBytes;
-    this.drainer = new JournalDrain(memory, words, shard, files);
+    this.drainer = new JournalDrain(memory, words, shard, files, waits);
   }
 
   protected override keptFrom(): number {
@@ -165,15 +168,11 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if the policy is everysec and the oldest unsynced record is too old, because the disk is slow. `nowMs`
-   * is monotonic.
+   * Returns true if a write must wait for a sync: the policy is a strict everysec, and the oldest unsynced record is too
+   * old. `nowMs` is monotonic.
    */
   syncLate(nowMs: number): boolean {
-    const { f64, words } = this;
-    if (this.i32[words.policy] !== POLICY.everysec) return false;
-    const syncing = f64[words.syncingSince];
-    const since = syncing !== 0 ? syncing : f64[words.unsyncedSince];
-    return since !== 0 && nowMs - since > MAX_UNSYNCED_MS;
+    return this.isStrict && this.policy === POLICY.everysec && this.words.unsyncedAgeMs(nowMs) > MAX_UNSYNCED_MS;
   }
 
   /**

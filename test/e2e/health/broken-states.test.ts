@@ -15,6 +15,7 @@ import { CHROMIUM } from '../dashboard/chromium.ts';
 import { DashboardTests } from '../dashboard/dashboard-browser.ts';
 import { ask, CALM, RaftGroup, raftInfo } from '../raft/raft-group.ts';
 import { ScriptedMaster, snapshotOf } from '../replication/scripted-master.ts';
+import { HangingDisk } from './hanging-disk.ts';
 import { expectAlert, PROMTOOL, reasonsIn, type Scrape, scrapeWhen, untilHealth } from './watched-server.ts';
 
 const tests = new DashboardTests();
@@ -55,6 +56,30 @@ describeWith([CHROMIUM, PROMTOOL], 'broken states', () => {
     link.send([['ARSET', 'array', 0, 'x']]);
     master.close();
     await page.getByText(/Not ready replica-stopped .*ARSET/).waitFor();
+  });
+
+  test('a slow disk leaves the server ready, but shows a banner and raises an alert', async () => {
+    const disk = new HangingDisk();
+    const { server, address } = await tests.startServer({
+      ...disk.start,
+      options: { appendonly: 'yes' },
+      skeinOptions: SMALL,
+    });
+    const withSlow = (value: string) =>
+      scrapeWhen(address, `slow ${value}`, (scrape) => scrape.get('skein_disk_slow{cause="fsync"}') === value);
+    const page = await tests.open(address);
+    const before = await withSlow('0');
+    disk.hang('sync');
+    await ask(server, 'SET', 'a', 'b');
+    const slow = await withSlow('1');
+    expect(slow.get('skein_ready')).toBe('1');
+    await page.getByText(/Slow disk fsync .*taking too long/).waitFor();
+    await page.locator('.state.degraded i').waitFor();
+    disk.resume();
+    await ask(server, 'WAITAOF', 1, 0, 0);
+    await ask(server, 'CONFIG', 'RESETSTAT');
+    await expectAlert('SkeinDiskSlow', before, slow, await withSlow('0'));
+    await page.locator('.state:not(.degraded) i').waitFor();
   });
 
   if (process.env['BROKEN_STATES'] !== 'all') return;

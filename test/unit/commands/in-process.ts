@@ -54,7 +54,9 @@ import { loadUsers } from '../../../src/server/threads/user-settings.ts';
 import { readEvictionSettings } from '../../../src/server/worker/eviction-settings.ts';
 import { createReplicationMemory } from '../../../src/storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../src/storage/backlog/stream-log.ts';
+import { DiskWaits } from '../../../src/storage/journal/disk-waits.ts';
 import type { Journal } from '../../../src/storage/journal/journal.ts';
+import { createJournalMemory } from '../../../src/storage/journal/journal-memory.ts';
 import { SLOTS } from '../../../src/storage/keyspace/slot.ts';
 import { lifetimeOf } from '../../../src/storage/shard/lifetimes.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
@@ -368,6 +370,7 @@ export class InProcess {
       diskBroken: () => false,
       latchWaits: (shard) => access.latches[shard].waits(),
       syncStatistic: () => 0,
+      diskWaits: new DiskWaits(createJournalMemory(1, { pools: [], chainBytes: 2 ** 18 }), { monotonicMs: () => 1 }),
       pauseState: () => access.pauseState(),
       clockMicros: () => this.nowMs * 1000,
       monotonicMs: () => this.nowMs,

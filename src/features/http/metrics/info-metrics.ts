@@ -161,6 +161,7 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   add('latch_spin_usec', 'skein_latch_spin_seconds_total', 'counter', 1e6);
   add('latch_wait_usec', 'skein_latch_wait_seconds_total', 'counter', 1e6);
   add('aof_fsync_usec', 'skein_aof_fsync_seconds_total', 'counter', 1e6);
+  add('aof_fsync_lag_ms', 'skein_aof_fsync_lag_seconds', 'gauge', 1000);
   add('total_active_defrag_time', 'skein_defrag_seconds_total', 'counter', 1000);
   add('current_active_defrag_time', 'skein_defrag_current_seconds', 'gauge', 1000);
   metrics.single(

@@ -9,6 +9,7 @@ import { SKEIN_VERSION } from '../../../config/version.ts';
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { failedChecks } from '../../../engine/stats/health.ts';
 import { infoText } from '../../../engine/stats/info.ts';
+import type { DiskWaitStats } from '../../../storage/journal/disk-waits.ts';
 import type { HttpExchange } from '../http-exchange.ts';
 import { type ShardStats, shardStats, workerStats } from '../server-stats.ts';
 import { addCommandMetrics, addDatabaseMetrics, addLogMetrics } from './command-metrics.ts';
@@ -29,6 +30,7 @@ function metricsOf(server: ServerContext): string {
   addCommandMetrics(metrics, server);
   addLogMetrics(metrics, server);
   addHealthMetrics(metrics, server);
+  addDiskMetrics(metrics, server);
   addSkeinMetrics(metrics, server);
   addRaftMetrics(metrics, server);
   return metrics.text;
@@ -41,6 +43,16 @@ function addHealthMetrics(metrics: MetricText, server: ServerContext): void {
   metrics.begin('skein_not_ready', 'gauge', 'The server is not ready for this reason.');
   for (const reason of new Set(server.health.checks.map((check) => check.reason)))
     metrics.sample('skein_not_ready', { reason }, +failed.has(reason));
+}
+
+function addDiskMetrics(metrics: MetricText, server: ServerContext): void {
+  const waits = server.diskWaits.all();
+  const add = (name: string, type: 'gauge' | 'counter', help: string, value: (one: DiskWaitStats) => number): void =>
+    metrics.each(`skein_disk_${name}`, type, help, waits, ({ cause }) => ({ cause }), value);
+  add('slow', 'gauge', 'The disk counts as slow for this cause.', ({ isSlow }) => +isSlow);
+  add('wait_seconds_total', 'counter', 'Duration of finished waits for the disk.', ({ totalMs }) => totalMs / 1000);
+  add('slow_waits_total', 'counter', 'Slow waits for the disk.', ({ slowWaits }) => slowWaits);
+  add('current_wait_seconds', 'gauge', 'Age of the oldest running wait.', ({ currentMs }) => currentMs / 1000);
 }
 
 function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {

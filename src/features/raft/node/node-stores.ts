@@ -1,6 +1,7 @@
 /** The stores of all regions of a node, and their limits by the settings. */
 import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import type { Members } from '../core/raft-types.ts';
 import { foundGroup } from '../found-group.ts';
 import type { RegionLimits } from '../region-ports.ts';
@@ -16,7 +17,7 @@ const SEGMENTS_PER_SNAPSHOT = 4;
 
 /** Computes its limits anew at each use. `seal` and the sizes cover only the stores that `open` has returned. */
 export class NodeStores implements StoreDeps, RegionLimits {
-  readonly disk = new ThreadDisk();
+  readonly disk: ThreadDisk;
   readonly directory: string;
   readonly salt: number;
   isSpaceLow = (): boolean => false;
@@ -24,7 +25,8 @@ export class NodeStores implements StoreDeps, RegionLimits {
   private readonly settings: SettingsStore;
   private readonly stores: FileStore[] = [];
 
-  constructor(directory: string, identity: NodeIdentity, settings: SettingsStore) {
+  constructor(directory: string, identity: NodeIdentity, settings: SettingsStore, waits: DiskWaits | null = null) {
+    this.disk = new ThreadDisk(waits);
     this.directory = directory;
     this.salt = identity.salt;
     this.identity = identity;

@@ -9,6 +9,7 @@ import { stackOf } from '../../../env/thrown.ts';
 import { TlsSettingsError } from '../../../server/net/tls/tls-material.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
+import { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
@@ -91,7 +92,7 @@ export class RaftThread implements RegionHost {
     this.data = data;
     this.acceptor = acceptor;
     this.settings = new SettingsStore(memory.settings);
-    this.stores = new NodeStores(data.directory, identity, this.settings);
+    this.stores = new NodeStores(data.directory, identity, this.settings, new DiskWaits(memory.journal, systemClock));
     this.identityFile = new IdentityFile(this);
     this.versions = new VersionKeeper(this);
     this.users = new UserReplication(this);

@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import { promisify } from 'node:util';
 import { systemClock } from '../../../env/clock.ts';
 import { type Files, syncDirectoryInPool, systemFiles } from '../../../env/files.ts';
+import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import type { Done } from '../region-ports.ts';
 import { blockingDisk, errorOf, type StoreDisk } from '../store/store-disk.ts';
 
@@ -53,6 +54,12 @@ export class ThreadDisk implements StoreDisk {
   private lastSyncMs = FAST_SYNC_MS;
   /** True if the last write was short. */
   private isShort = true;
+  private readonly waits: DiskWaits | null;
+
+  /** `waits` measures the writes and syncs. It is null while the node serves no clients. */
+  constructor(waits: DiskWaits | null) {
+    this.waits = waits;
+  }
 
   link(from: string, to: string): void {
     if (errorOf(() => fs.linkSync(from, to)) === null) return;
@@ -67,18 +74,29 @@ export class ThreadDisk implements StoreDisk {
   }
 
   write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void {
+    const written = this.measured(done);
     this.isShort = bytes <= SHORT_WRITE_BYTES;
-    if (this.isShort && this.lastSyncMs < SLOW_SYNC_MS) this.blocking.write(fd, parts, bytes, position, done);
-    else writeInBackground(fd, parts, bytes, position).then(() => done(null), done);
+    if (this.isShort && this.lastSyncMs < SLOW_SYNC_MS) this.blocking.write(fd, parts, bytes, position, written);
+    else writeInBackground(fd, parts, bytes, position).then(() => written(null), written);
   }
 
   sync(fd: number, directory: string | null, done: Done): void {
     const beganMs = systemClock.uptimeMs();
-    const synced: Done = (error) => {
+    const synced = this.measured((error) => {
       this.lastSyncMs = systemClock.uptimeMs() - beganMs;
       done(error);
-    };
+    });
     if (this.isShort && this.lastSyncMs < FAST_SYNC_MS) this.blocking.sync(fd, directory, synced);
     else syncInBackground(fd, directory).then(() => synced(null), synced);
+  }
+
+  /** Measures the time until the returned callback runs. Of the regions' overlapping operations, the first counts. */
+  private measured(done: Done): Done {
+    const { waits } = this;
+    if (!waits?.begin('replicated_log')) return done;
+    return (error) => {
+      waits.end('replicated_log');
+      done(error);
+    };
   }
 }

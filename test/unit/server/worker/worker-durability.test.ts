@@ -9,7 +9,7 @@ test('a registered worker that syncs wakes itself, because no later group commit
   new Float64Array(memory.control)[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs] = 0.1;
   let rings = 0;
   const access = { doorbells: [{ ring: () => rings++ }] } as unknown as ShardAccess;
-  const durability = new WorkerDurability(memory, access, 0, () => {});
+  const durability = new WorkerDurability(memory, access, 0);
   durability.syncHere();
   expect(rings).toBe(0);
   durability.awaitDurable();

@@ -146,9 +146,11 @@ test('tick returns the time until the next tick, however long the last sync took
   expect(committer.tick()).toBe(1000);
 });
 
-test('writes wait while the oldest unsynced record is too old, and continue after the sync', () => {
+test('only a strict everysec makes writes wait while the oldest unsynced record is too old', () => {
   start(POLICY.everysec);
   append(0);
+  expect(journals[0].syncLate(nowMs + 1e6)).toBe(false);
+  journals[0].isStrict = true;
   expect(journals[0].syncLate(nowMs + MAX_UNSYNCED_MS)).toBe(false);
   expect(journals[0].syncLate(nowMs + MAX_UNSYNCED_MS + 1)).toBe(true);
   files.onSync = () => {

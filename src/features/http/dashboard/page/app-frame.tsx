@@ -10,6 +10,7 @@ import { useObserved } from './observable.ts';
 import { Overview } from './overview/overview.tsx';
 import { SearchView } from './search/search-view.tsx';
 import { CommandError, type NotReady } from './server-api.ts';
+import type { InfoFields } from './server-snapshot.ts';
 import { ThemeChoice } from './theme-choice.tsx';
 import { TopologyView } from './topology/topology-view.tsx';
 import { shortDuration } from './units.ts';
@@ -97,8 +98,9 @@ function CurrentView({ session, route }: { session: Session; route: Route }) {
 function ServerState({ state: { now, failure }, isReady }: { state: LiveState; isReady: boolean }) {
   if (now === null) return <span class="state" />;
   const { info } = now;
+  const readyClass = info.number('disk_slow') === 1 ? 'state degraded' : 'state';
   return (
-    <span class={failure === null && isReady ? 'state' : 'state gone'}>
+    <span class={failure === null && isReady ? readyClass : 'state gone'}>
       <i aria-hidden="true" />
       <span class="version">{info.text('skein_version')}</span>
       <span class="uptime">up {shortDuration(info.number('uptime_in_seconds'))}</span>
@@ -113,8 +115,8 @@ interface BannersProps {
 }
 
 /**
- * Says why the server is not ready, and why stats are missing or stale. A rejected INFO affects only the views that
- * show it.
+ * Says why the server is not ready, whether its disk is slow, and why stats are missing or stale. A rejected INFO
+ * affects only the views that show it.
  */
 function Banners({ state: { now, failure }, reasons, view }: BannersProps) {
   const isRefusal = failure instanceof CommandError;
@@ -127,8 +129,22 @@ function Banners({ state: { now, failure }, reasons, view }: BannersProps) {
           {reason === 'replica-stopped' ? now?.info.text('master_apply_error') : null}
         </p>
       ))}
+      {now !== null && failure === null ? <SlowDiskBanners info={now.info} /> : null}
       {isShown ? <p>{isRefusal ? refusalText(failure) : `${failure.message} Trying again …`}</p> : null}
     </div>
+  );
+}
+
+function SlowDiskBanners({ info }: { info: InfoFields }) {
+  const causes = info.text('disk_slow_causes').split(',').filter(Boolean);
+  return (
+    <>
+      {causes.map((cause) => (
+        <p key={cause} class="slow-disk">
+          <strong>Slow disk</strong> <span class="code">{cause}</span> {info.text(`disk_slow_${cause}`)}
+        </p>
+      ))}
+    </>
   );
 }
 

@@ -27,9 +27,16 @@ function Journal({ info }: { info: InfoFields }) {
   const isBroken = info.text('aof_last_write_status') !== 'ok';
   const isRewriting = info.number('aof_rewrite_in_progress') === 1;
   const hasFailed = info.text('aof_last_bgrewrite_status') !== 'ok';
-  const state = isBroken ? 'cannot be written' : isRewriting ? 'being rewritten' : 'on';
+  const isSlow = info.number('disk_slow') === 1;
+  const activity = isRewriting ? 'being rewritten' : 'on';
+  const state = isBroken ? 'cannot be written' : isSlow ? 'slow disk' : activity;
   return (
-    <Part title="Journal" state={state} isBad={isBroken} progress={isRewriting ? progressOf(info) : undefined}>
+    <Part
+      title="Journal"
+      state={state}
+      isBad={isBroken || isSlow}
+      progress={isRewriting ? progressOf(info) : undefined}
+    >
       <Fact name="Size">{shortBytes(info.number('aof_current_size'))}</Fact>
       <Fact name="Not synced yet">{shortBytes(info.number('aof_unsafe_bytes'))}</Fact>
       <Fact name="Slow syncs">{shortNumber(info.number('aof_delayed_fsync'))}</Fact>

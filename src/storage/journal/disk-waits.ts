@@ -1,0 +1,157 @@
+/**
+ * Measures waits for the disk, in the journals' shared memory. The log, LATENCY, INFO and the metrics all read these
+ * numbers. A running wait is visible to every thread, so a disk that hangs is reported before the system call returns.
+ *
+ * Durations are differences of a clock in whole ms. Most fast waits measure 0 and update no shared statistic; the few
+ * that cross a tick measure 1, so totals are right on average.
+ */
+import type { Clock } from '../../env/clock.ts';
+import { GLOBAL, type JournalMemory, JournalWords, POLICY } from './journal-memory.ts';
+
+/** The causes of waits. INFO and the metrics show these names; docs/guide/health.md explains them. */
+export const DISK_WAIT_CAUSES = ['write', 'backlog', 'fsync', 'always', 'strict', 'rewrite', 'replicated_log'] as const;
+export type DiskWaitCause = (typeof DISK_WAIT_CAUSES)[number];
+
+/** A sync counts as slow from this duration on, even if no client waits. Redis warns at the same delay. */
+export const DELAYED_SYNC_MS = 2000;
+/** A wait of clients counts as slow from this duration on. */
+const SLOW_WAIT_MS = 100;
+/** Slow waits belong to one burst until none has occurred for this long. */
+const BURST_GAP_MS = 10_000;
+/** The disk counts as slow once a burst adds up to this duration, so a single short spike raises no alarm. */
+const SLOW_BURST_MS = 1000;
+
+/** Each cause has a cache line: these BigInt64 words, and then the Int32 word with the start of the running wait. */
+const FIELD = { totalMs: 0, slowWaits: 1, longestMs: 2, peakMs: 3, burstMs: 4, lastSlowEndMs: 5 } as const;
+const START_WORD = 12;
+const CAUSE_WORDS = 16;
+
+export interface DiskWaitStats {
+  cause: DiskWaitCause;
+  /** The duration of all finished waits. Clients that wait at the same time count once. */
+  totalMs: number;
+  slowWaits: number;
+  longestMs: number;
+  /** The age of the oldest running wait, or 0. */
+  currentMs: number;
+  /** True while the disk counts as slow for this cause. */
+  isSlow: boolean;
+}
+
+const firstWord = (cause: DiskWaitCause): number => GLOBAL.diskWaits + DISK_WAIT_CAUSES.indexOf(cause) * CAUSE_WORDS;
+const slowFromMs = (cause: DiskWaitCause): number => (cause === 'fsync' ? DELAYED_SYNC_MS : SLOW_WAIT_MS);
+
+/** One thread's access to the statistics. No method blocks, and a wait may end on another thread than it began. */
+export class DiskWaits {
+  private readonly i32: Int32Array;
+  private readonly i64: BigInt64Array;
+  private readonly feedsKeeper: boolean;
+  private readonly shards: JournalWords[];
+  private readonly clock: Pick<Clock, 'monotonicMs'>;
+
+  constructor(memory: JournalMemory, clock: Pick<Clock, 'monotonicMs'>) {
+    this.i32 = new Int32Array(memory.control);
+    this.i64 = new BigInt64Array(memory.control);
+    this.shards = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
+    this.clock = clock;
+    this.feedsKeeper = memory.feedsKeeper;
+  }
+
+  /** Begins a wait. Returns false, and changes nothing, if a wait with this cause is already running. */
+  begin(cause: Exclude<DiskWaitCause, 'write'>): boolean {
+    const word = firstWord(cause) + START_WORD;
+    return this.i32[word] === 0 && Atomics.compareExchange(this.i32, word, 0, this.timestamp()) === 0;
+  }
+
+  /** Ends the running wait with this cause, if there is one. */
+  end(cause: Exclude<DiskWaitCause, 'write'>): void {
+    const word = firstWord(cause) + START_WORD;
+    if (Atomics.load(this.i32, word) !== 0) this.record(cause, this.ageMs(Atomics.exchange(this.i32, word, 0)));
+  }
+
+  /** Begins a write to a shard's file. Shards are written in parallel; the caller holds the shard's `drain` lock. */
+  beginWrite(shard: JournalWords): void {
+    this.i32[shard.writeStart] = this.timestamp();
+  }
+
+  /** Ends the write, and the wait of commands for room in the backlog. */
+  endWrite(shard: JournalWords): void {
+    this.record('write', this.ageMs(this.i32[shard.writeStart]));
+    this.i32[shard.writeStart] = 0;
+    this.end('backlog');
+  }
+
+  /** Returns the statistics of every cause. */
+  all(): DiskWaitStats[] {
+    return DISK_WAIT_CAUSES.map((cause) => {
+      const starts = cause === 'write' ? this.shards.map((one) => one.writeStart) : [firstWord(cause) + START_WORD];
+      const currentMs = Math.max(...starts.map((word) => this.ageMs(Atomics.load(this.i32, word))));
+      const runningMs = currentMs >= slowFromMs(cause) ? currentMs : 0;
+      return {
+        cause,
+        totalMs: this.load(cause, FIELD.totalMs),
+        slowWaits: this.load(cause, FIELD.slowWaits),
+        longestMs: this.load(cause, FIELD.longestMs),
+        currentMs,
+        isSlow: this.burstMs(cause) + runningMs >= SLOW_BURST_MS,
+      };
+    });
+  }
+
+  /** Returns the age in ms of the oldest unsynced record in shards with `everysec` or `always`, or 0. */
+  syncLagMs(): number {
+    // Only group commits maintain the ages, and a keeper runs none.
+    if (this.feedsKeeper) return 0;
+    const nowMs = this.clock.monotonicMs();
+    const synced = this.shards.filter(({ i32, policy }) => i32[policy] >= POLICY.everysec);
+    return Math.max(0, ...synced.map((shard) => shard.unsyncedAgeMs(nowMs)));
+  }
+
+  /** Returns the duration in ms of the longest wait that has ended since the last call. */
+  takePeakMs(cause: DiskWaitCause): number {
+    return Number(Atomics.exchange(this.i64, firstWord(cause) / 2 + FIELD.peakMs, 0n));
+  }
+
+  /** Forgets all finished waits, for CONFIG RESETSTAT. */
+  reset(): void {
+    for (const cause of DISK_WAIT_CAUSES)
+      for (const field of Object.values(FIELD)) Atomics.store(this.i64, firstWord(cause) / 2 + field, 0n);
+  }
+
+  private record(cause: DiskWaitCause, ms: number): void {
+    if (ms === 0) return;
+    const { i64 } = this;
+    const at = firstWord(cause) / 2;
+    Atomics.add(i64, at + FIELD.totalMs, BigInt(ms));
+    storeMax(i64, at + FIELD.longestMs, BigInt(ms));
+    storeMax(i64, at + FIELD.peakMs, BigInt(ms));
+    if (ms < slowFromMs(cause)) return;
+    Atomics.add(i64, at + FIELD.slowWaits, 1n);
+    if (this.burstMs(cause) === 0) Atomics.store(i64, at + FIELD.burstMs, 0n);
+    Atomics.store(i64, at + FIELD.lastSlowEndMs, BigInt(Math.floor(this.clock.monotonicMs())));
+    Atomics.add(i64, at + FIELD.burstMs, BigInt(ms));
+  }
+
+  private burstMs(cause: DiskWaitCause): number {
+    const isOver = this.clock.monotonicMs() - this.load(cause, FIELD.lastSlowEndMs) >= BURST_GAP_MS;
+    return isOver ? 0 : this.load(cause, FIELD.burstMs);
+  }
+
+  private load(cause: DiskWaitCause, field: number): number {
+    return Number(Atomics.load(this.i64, firstWord(cause) / 2 + field));
+  }
+
+  /** Returns the low 32 bits of the clock, but never 0, which means that no wait is running. */
+  private timestamp(): number {
+    return this.clock.monotonicMs() | 0 || 1;
+  }
+
+  private ageMs(start: number): number {
+    return start === 0 ? 0 : Math.max(0, (this.timestamp() - start) | 0);
+  }
+}
+
+function storeMax(words: BigInt64Array, index: number, value: bigint): void {
+  for (let old = Atomics.load(words, index); old < value; old = Atomics.load(words, index))
+    Atomics.compareExchange(words, index, old, value);
+}

@@ -1,0 +1,66 @@
+/** What clients and operators see while the disk hangs. broken-states.test.ts has the dashboard and the alert. */
+import { afterEach, expect, test } from 'vitest';
+import type { RespClient } from '../../support/resp-client.ts';
+import { freePort, type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
+import { HangingDisk } from './hanging-disk.ts';
+
+const POLL = { timeout: TIMEOUT_MS, interval: 50 };
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+async function start(settings: Options) {
+  const disk = new HangingDisk();
+  const skeinOptions = { workers: 1, shards: 1, ...settings };
+  const server = await servers.start({ ...disk.start, options: { appendonly: 'yes' }, skeinOptions });
+  return { server, disk, client: await server.connect() };
+}
+
+async function untilInfo(client: RespClient, pattern: RegExp): Promise<void> {
+  await expect.poll(() => client.must('INFO', 'persistence'), POLL).toMatch(pattern);
+}
+
+/** Sends a write that must wait for the hanging disk, and checks how the wait is reported. */
+async function expectReportedWait(server: ServerProcess, disk: HangingDisk, cause: string, event: string) {
+  const client = await server.connect();
+  await client.must('CONFIG', 'SET', 'latency-monitor-threshold', 500);
+  let isAnswered = false;
+  const reply = client.call('SET', 'k', 'waits').finally(() => (isAnswered = true));
+  await expect.poll(() => server.log(), POLL).toContain(`Slow disk (${cause})`);
+  expect(isAnswered).toBe(false);
+  disk.resume();
+  expect(await reply).toBe('OK');
+  await untilInfo(client, new RegExp(`disk_wait_${cause}:total_ms=\\d{4,},slow=[1-9]`));
+  await expect.poll(() => client.must('LATENCY', 'HISTORY', event), POLL).not.toEqual([]);
+}
+
+test('everysec keeps serving and warns; with aof-strict-everysec writes wait', async () => {
+  const { server, client, disk } = await start({});
+  disk.hang('sync');
+  await client.must('SET', 'k', '1');
+  await untilInfo(client, /disk_slow_causes:\S*fsync.*aof_fsync_lag_ms:\d{4}/s);
+  await expect.poll(() => server.log(), POLL).toContain('Asynchronous AOF fsync is taking too long');
+  expect(await client.call('INCR', 'k')).toBe(2);
+  expect(await client.call('LATENCY', 'DOCTOR')).toContain('The disk is slow now');
+  expect(await client.call('INFO', 'health')).toContain('ready:1');
+
+  await client.must('CONFIG', 'SET', 'aof-strict-everysec', 'yes');
+  await expectReportedWait(server, disk, 'strict', 'aof-write-pending-fsync');
+  await untilInfo(client, /disk_wait_always:total_ms=0,.*aof_delayed_fsync:[1-9].*aof_fsync_lag_ms:0/s);
+});
+
+test.each([
+  ['always', 'aof-fsync-always', 'sync', { 'shard-appendfsync': '0 always' }],
+  ['write', 'aof-write', 'write', {}],
+] as const)('a wait with the cause %s is reported', async (cause, event, call, settings) => {
+  const { server, disk } = await start(settings);
+  disk.hang(call);
+  await expectReportedWait(server, disk, cause, event);
+});
+
+test('a wait for the Raft log is reported', async () => {
+  const { server, client, disk } = await start({ raft: 'yes', 'raft-port': await freePort() });
+  await waitUntil('a leader', async () => (await client.call('SET', 'k', '1')) === 'OK');
+  disk.hang('sync');
+  await expectReportedWait(server, disk, 'replicated_log', 'log-fsync');
+});
