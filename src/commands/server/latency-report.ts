@@ -59,7 +59,7 @@ const ADVICE: Record<LatencyEvent, string> = {
     'Syncs are more than two seconds behind, so writes wait. Use a faster disk, or aof-strict-everysec no if a power failure may lose more.',
   'aof-rename':
     'Replacing the journal files in a rewrite takes long. Use a faster disk, or raise auto-aof-rewrite-min-size to rewrite less often.',
-  'log-fsync': 'Writing and syncing the replicated log takes long, and commits wait for it. Use a faster disk.',
+  'log-fsync': 'Writing and syncing the consensus log takes long, and commits wait for it. Use a faster disk.',
   'active-defrag-cycle':
     'Defragmentation works for a millisecond at a time, so the machine probably gave this process too little time. Look for swapping, or lower active-defrag-cycle-max.',
 };

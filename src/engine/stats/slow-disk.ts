@@ -15,7 +15,7 @@ export const DISK_WAIT_REPORTS: Record<DiskWaitCause, { event: LatencyEvent | nu
   always: { event: 'aof-fsync-always', text: 'Replies wait for fsync because of the policy always or WAITAOF.' },
   strict: { event: 'aof-write-pending-fsync', text: 'Writes wait for fsync because of aof-strict-everysec.' },
   rewrite: { event: 'aof-rename', text: 'Clients wait while a rewrite replaces the journal files.' },
-  replicated_log: { event: 'log-fsync', text: 'Commits wait for writes and syncs of the replicated log.' },
+  consensus_log: { event: 'log-fsync', text: 'Commits wait for writes and syncs of the consensus log.' },
 };
 
 /** Describes the waits of one cause in one line. */

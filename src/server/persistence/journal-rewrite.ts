@@ -15,13 +15,15 @@
  * Invariant 3: no durable position moves between the cut and the moment when the old increments, the new ones and the
  *              manifests are on stable storage. So after a power loss at any moment, recovery cuts at or after every
  *              durable position.
+ * Invariant 4: all syncs run on the background thread, so the acceptor takes new connections while fsync is slow.
  */
 import { statSync } from 'node:fs';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import { closeQuietly, removeQuietly, replaceFile, systemFiles, writeSynced } from '../../env/files.ts';
+import { closeQuietly, errnoText, OPEN, removeQuietly, systemFiles, writeAllParts } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
+import { pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import {
   formatManifest,
@@ -42,6 +44,7 @@ import {
   sweepShard,
 } from '../../storage/files/data-set.ts';
 import { beginIncrement, prepareIncrement } from '../../storage/files/journal-file.ts';
+import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
@@ -63,6 +66,8 @@ export interface RewriteDeps {
   saves: Float64Array;
   log: Log;
 }
+
+const GAP_POLL_MS = 2;
 
 type Rotated = NonNullable<ReturnType<JournalControl['rotateJournals']>>;
 
@@ -139,6 +144,7 @@ class Rewrite {
   private readonly deps: RewriteDeps;
   private readonly location: DataSetLocation;
   private readonly plans: ShardPlan[];
+  private readonly waits: DiskWaits;
 
   constructor(deps: RewriteDeps) {
     this.deps = deps;
@@ -146,6 +152,7 @@ class Rewrite {
     const location = dataSetLocation(settings);
     if (!isClaimed(access.process, location)) throw new DataSetError(ELSEWHERE);
     this.location = location;
+    this.waits = new DiskWaits(memory, deps.host.clock);
     this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(location, shard));
   }
 
@@ -174,7 +181,7 @@ class Rewrite {
     started();
     const result = await snapshots.write(cut, this.saveFiles(), false);
     if (result.errorText !== '') return result.errorText;
-    this.finish();
+    await snapshots.whileRunning(() => this.finish());
     this.deps.log.line(
       'notice',
       `Background AOF rewrite finished successfully: ${result.keys} keys, ${result.fileBytes} bytes`,
@@ -200,20 +207,26 @@ class Rewrite {
     const { memory, snapshots } = this.deps;
     const control = new JournalControl(memory);
     const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
-    this.prepare();
+    await snapshots.whileRunning(async () => {
+      await this.prepare();
+      control.requestGap();
+      while (!control.hasGap()) await pause(GAP_POLL_MS);
+    });
     let rotated: Rotated | null = null;
     const rotate = (): boolean => {
       rotated = control.rotateJournals(
         journals,
         (shard, start) => beginIncrement(systemFiles, this.plans[shard].fd, { shard, shards: memory.shards, start }),
-        (shard) => this.nameIncrement(shard),
+        (shard) => this.renameManifest(this.plans[shard]),
       );
       return rotated !== null;
     };
-    const cut = await snapshots.cut(rotate).catch((error) => {
-      this.forgetIncrements();
-      throw error;
-    });
+    const cut = await snapshots
+      .cut(() => this.blocking(rotate))
+      .catch((error) => {
+        this.forgetIncrements();
+        throw error;
+      });
     const done = rotated as Rotated | null;
     if (cut === null || done === null) return null;
     const isSynced = await this.syncRotated(control, done);
@@ -222,18 +235,19 @@ class Rewrite {
   }
 
   /** Creates the new increments, and the manifests that will name them. */
-  private prepare(): void {
+  private async prepare(): Promise<void> {
     const { prefix } = this.location;
     try {
+      // The manifests come first, so that a shard never has more than two open files.
+      await this.writeManifests(({ old, increment }) => ({
+        base: old.base,
+        increments: [...old.increments, increment],
+      }));
       for (const plan of this.plans) {
-        plan.fd = prepareIncrement({
-          files: systemFiles,
-          directory: plan.directory,
-          prefix,
-          sequence: plan.increment.sequence,
-        });
-        this.writeManifest(plan);
+        const order = { files: systemFiles, directory: plan.directory, prefix, sequence: plan.increment.sequence };
+        plan.fd = this.blocking(() => prepareIncrement(order));
       }
+      await this.sync([], this.directories);
     } catch (error) {
       this.forgetIncrements();
       throw error;
@@ -247,10 +261,9 @@ class Rewrite {
   private async syncRotated(control: JournalControl, { heads, oldFds, rotated }: Rotated): Promise<boolean> {
     const newFds = this.plans.map(({ fd }) => fd);
     const fds = [...oldFds, ...newFds].filter((fd) => fd >= 0);
-    const { errno, fd } = await this.deps.snapshots.sync({
-      fds,
-      directories: this.plans.map(({ directory }) => directory),
-    });
+    this.waits.begin('fsync');
+    const { errno, fd } = await this.deps.snapshots.sync({ fds, directories: this.directories });
+    this.waits.end('fsync');
     if (errno !== 0) {
       const index = newFds.includes(fd) ? newFds.indexOf(fd) : oldFds.indexOf(fd);
       control.reportSyncFailure(Math.max(index, 0), errno);
@@ -268,18 +281,52 @@ class Rewrite {
     return CANNOT_WRITE;
   }
 
-  /** Writes and syncs the manifest for the cut under a temporary name. */
-  private writeManifest({ directory, old, increment }: ShardPlan): void {
-    const content = formatManifest({ base: old.base, increments: [...old.increments, increment] });
-    writeSynced(systemFiles, `${directory}/temp-${this.manifest}`, content);
+  /** Writes and syncs a manifest for each shard under a temporary name. Removes them all if that fails. */
+  private async writeManifests(manifestOf: (plan: ShardPlan) => ShardManifest): Promise<void> {
+    const paths = this.directories.map((directory) => `${directory}/temp-${this.manifest}`);
+    const fds: number[] = [];
+    try {
+      this.blocking(() => {
+        for (const [shard, path] of paths.entries()) {
+          systemFiles.remove(path);
+          fds.push(systemFiles.open(path, OPEN.create));
+          writeAllParts(systemFiles, fds[shard], [formatManifest(manifestOf(this.plans[shard]))], 0);
+        }
+      });
+      await this.sync(fds, []);
+    } catch (error) {
+      for (const path of paths) removeQuietly(systemFiles, path);
+      throw error;
+    } finally {
+      for (const fd of fds) closeQuietly(systemFiles, fd);
+    }
+  }
+
+  /** Syncs files and directories on the background thread. Throws DataSetError if a sync fails. */
+  private async sync(fds: number[], directories: string[]): Promise<void> {
+    const { errno } = await this.deps.snapshots.sync({ fds, directories });
+    if (errno !== 0) throw new DataSetError(`fsync failed: ${errnoText(errno)}`);
+  }
+
+  /** Runs file operations that block the acceptor, and counts their duration as a wait for the disk. */
+  private blocking<T>(work: () => T): T {
+    this.waits.begin('rewrite');
+    try {
+      return work();
+    } finally {
+      this.waits.end('rewrite');
+    }
+  }
+
+  private get directories(): string[] {
+    return this.plans.map(({ directory }) => directory);
   }
 
   private get manifest(): string {
     return manifestFileName(this.location.prefix);
   }
 
-  private nameIncrement(shard: number): void {
-    const { directory } = this.plans[shard];
+  private renameManifest({ directory }: ShardPlan): void {
     systemFiles.rename(`${directory}/temp-${this.manifest}`, `${directory}/${this.manifest}`);
   }
 
@@ -293,9 +340,11 @@ class Rewrite {
   }
 
   /** Puts the new bases into the manifests and removes the old files. */
-  private finish(): void {
-    for (const { directory, base, increment } of this.plans)
-      replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));
-    for (let shard = 0; shard < this.plans.length; shard++) sweepShard(this.location, shard);
+  private async finish(): Promise<void> {
+    await this.writeManifests(({ base, increment }) => ({ base, increments: [increment] }));
+    for (const plan of this.plans) this.blocking(() => this.renameManifest(plan));
+    await this.sync([], this.directories);
+    for (let shard = 0; shard < this.plans.length; shard++)
+      this.blocking(() => sweepShard(this.location, shard, { isDirectorySynced: true }));
   }
 }

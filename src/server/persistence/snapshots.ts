@@ -334,6 +334,17 @@ export class Snapshots {
     return Math.min(useful, unusedWorkers, MAX_THREAD - thread);
   }
 
+  /** Runs `work` directly before a `cut` or after a `write`, as part of that snapshot: `running` stays true. */
+  async whileRunning(work: () => Promise<void>): Promise<void> {
+    if (this.busy) throw new Error('snapshot: another one is under way');
+    this.busy = true;
+    try {
+      await work();
+    } finally {
+      this.busy = false;
+    }
+  }
+
   /** Syncs files and directories on another thread. Throws an error with `syscall` if none can start. */
   sync(task: SyncTask): Promise<SyncResult> {
     return this.background.sync(task, !this.deps.isMemoryShort());

@@ -302,9 +302,9 @@ function refuseShards({ files, directory }: DataSetLocation): void {
 
 /**
  * Removes what rewrites left in a shard's directory: temporary files, and journal files that its manifest does not
- * name. First syncs the directory, so that a power loss cannot bring an older manifest back.
+ * name. First syncs the directory, unless the caller has, so that a power loss cannot bring an older manifest back.
  */
-export function sweepShard(location: DataSetLocation, shard: number): void {
+export function sweepShard(location: DataSetLocation, shard: number, { isDirectorySynced = false } = {}): void {
   const { files, prefix } = location;
   const directory = shardDirectory(location, shard);
   const { base, increments } = readShardManifest(location, shard);
@@ -313,7 +313,7 @@ export function sweepShard(location: DataSetLocation, shard: number): void {
     !named.has(name) && (isJournalFile(prefix, name) || name.startsWith('temp-'));
   const left = files.list(directory).filter(isLeft);
   if (left.length === 0) return;
-  files.syncDirectory(directory);
+  if (!isDirectorySynced) files.syncDirectory(directory);
   for (const name of left) removeQuietly(files, `${directory}/${name}`);
 }
 

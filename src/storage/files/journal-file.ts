@@ -36,8 +36,8 @@ export function createIncrement(order: FileOrder): NewFile {
 }
 
 /**
- * Creates the empty file of an increment whose first position is not known yet. Only its name is synced. Returns the
- * descriptor.
+ * Creates the empty file of an increment whose first position is not known yet. Returns the descriptor. The caller must
+ * sync the directory before a manifest names the file.
  */
 export function prepareIncrement({
   files,
@@ -47,14 +47,7 @@ export function prepareIncrement({
 }: Omit<FileOrder, 'start' | 'shard' | 'shards'>): number {
   const path = `${directory}/${incrementFileName(prefix, sequence)}`;
   files.remove(path);
-  const fd = files.open(path, OPEN.create);
-  try {
-    files.syncDirectory(directory);
-  } catch (error) {
-    closeQuietly(files, fd);
-    throw error;
-  }
-  return fd;
+  return files.open(path, OPEN.create);
 }
 
 /** Writes the first line of a prepared increment. Does not sync. */

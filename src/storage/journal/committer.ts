@@ -10,6 +10,8 @@ import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';
 
 const TICK_MS = 1000;
 const RETRY_MS = 100;
+/** The time that a rewrite gets to take all latches before the next periodic group commit. */
+const GAP_MS = 250;
 
 /** What the acceptor is sent when the state of the disk changes. */
 export interface JournalReport {
@@ -52,6 +54,8 @@ export class Committer {
   tick(): number {
     const now = this.deps.clock.uptimeMs();
     const wanted = Atomics.exchange(this.i32, GLOBAL.syncWanted, 0) === 1;
+    if (Atomics.exchange(this.i32, GLOBAL.gapWanted, 0) === 1)
+      this.nextTickMs = Math.max(this.nextTickMs, now + GAP_MS);
     const due = now >= this.nextTickMs;
     if (due) this.nextTickMs = this.nextTickMs + TICK_MS > now ? this.nextTickMs + TICK_MS : now + TICK_MS;
     if (this.state === 0) {

@@ -9,7 +9,7 @@ import type { Clock } from '../../env/clock.ts';
 import { GLOBAL, type JournalMemory, JournalWords, POLICY } from './journal-memory.ts';
 
 /** The causes of waits. INFO and the metrics show these names; docs/guide/health.md explains them. */
-export const DISK_WAIT_CAUSES = ['write', 'backlog', 'fsync', 'always', 'strict', 'rewrite', 'replicated_log'] as const;
+export const DISK_WAIT_CAUSES = ['write', 'backlog', 'fsync', 'always', 'strict', 'rewrite', 'consensus_log'] as const;
 export type DiskWaitCause = (typeof DISK_WAIT_CAUSES)[number];
 
 /** A sync counts as slow from this duration on, even if no client waits. Redis warns at the same delay. */

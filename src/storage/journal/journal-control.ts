@@ -141,6 +141,20 @@ export class JournalControl {
   }
 
   /**
+   * Has the journal thread postpone its next periodic group commit briefly. On a slow disk group commits run back to
+   * back, and `rotateJournals` would wait for them under all latches. Wait for `hasGap` before taking the latches.
+   */
+  requestGap(): void {
+    Atomics.store(this.i32, GLOBAL.gapWanted, 1);
+    this.bell.ring();
+  }
+
+  /** Returns true once the group commit that ran at the time of `requestGap` has ended. */
+  hasGap(): boolean {
+    return Atomics.load(this.i32, GLOBAL.gapWanted) === 0 || Atomics.load(this.i32, GLOBAL.round) === 0;
+  }
+
+  /**
    * Switches all journals to new files, from their heads on. The caller has all latches.
    *
    *   1. write published records to the old files; no fsync

@@ -84,6 +84,8 @@ export const GLOBAL = {
   commitLogWanted: 56,
   /** The system's error number of a failed write to the commit log that has not been reported, or 0. */
   commitLogErrno: 57,
+  /** It is 1 if a rewrite has asked the journal thread for a gap between its periodic group commits. */
+  gapWanted: 58,
   /** The words of the sync lanes. */
   lanes: 256,
   /** The statistics of disk-waits.ts, after the words of MAX_LANES lanes. */

@@ -168,8 +168,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if a write must wait for a sync: the policy is a strict everysec, and the oldest unsynced record is too
-   * old. `nowMs` is monotonic.
+   * Returns true if a write must wait for a sync: the policy is a strict everysec, and the oldest unsynced record is
+   * too old. `nowMs` is monotonic.
    */
   syncLate(nowMs: number): boolean {
     return this.isStrict && this.policy === POLICY.everysec && this.words.unsyncedAgeMs(nowMs) > MAX_UNSYNCED_MS;

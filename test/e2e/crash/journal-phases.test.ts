@@ -97,7 +97,7 @@ const RECOVERY_PHASES: readonly Phase[] = [
 const REWRITE = 'src/server/persistence/journal-rewrite.ts';
 const ROTATION = 'src/storage/journal/journal-control.ts';
 const REWRITE_PHASES: readonly Phase[] = [
-  phase('increments are prepared', REWRITE, 'this.writeManifest(plan);'),
+  phase('increments are prepared', REWRITE, 'plan.fd = this.blocking(() => prepareIncrement(order));'),
   phase(
     'everything is written, no increment is begun',
     ROTATION,
@@ -117,18 +117,18 @@ const REWRITE_PHASES: readonly Phase[] = [
   ),
   phase('increments are used and synced', REWRITE, 'control.endRotation(errno === 0 ? heads : null);'),
   phase('half a base is written', 'src/storage/files/rdb/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);'),
-  phase('bases are written, no manifest names them', REWRITE, 'this.finish();'),
+  phase('bases are written, no manifest names them', REWRITE, 'await snapshots.whileRunning(() => this.finish());'),
   phase(
     'some shards have their new base',
     REWRITE,
-    'replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] }));',
-    `{ ${KILL} replaceFile(systemFiles, directory, this.manifest, formatManifest({ base, increments: [increment] })); }`,
+    'this.blocking(() => this.renameManifest(plan));',
+    `{ ${KILL} this.blocking(() => this.renameManifest(plan)); }`,
   ),
   phase(
     'old files are removed',
     REWRITE,
-    'sweepShard(this.location, shard);',
-    `{ ${KILL} sweepShard(this.location, shard); }`,
+    'this.blocking(() => sweepShard(this.location, shard, { isDirectorySynced: true }));',
+    `{ ${KILL} this.blocking(() => sweepShard(this.location, shard, { isDirectorySynced: true })); }`,
   ),
 ];
 

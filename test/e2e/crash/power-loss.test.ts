@@ -24,7 +24,7 @@ const ROUNDS = Number(process.env['POWER_ROUNDS'] ?? 1);
 const SEED = seedOf('CRASH_SEED');
 const CLIENTS = 4;
 const SHARDS = 3;
-/** `everysec` guarantees one second. Another 1.5 seconds allow for the group commit and a busy machine. */
+/** A strict `everysec` guarantees two seconds. Another half second allows for a busy machine. */
 const EVERYSEC_MS = 2500;
 
 interface Run {
@@ -108,9 +108,9 @@ describeSkein(`power loss (seed ${SEED})`, () => {
     expect(dropped).toBeGreaterThan(0);
   });
 
-  test('everysec: at most the last second is missing', async () => {
+  test('strict everysec: at most the last two seconds are missing', async () => {
     await crashAgainAndAgain({
-      options: { appendfsync: 'everysec' },
+      options: { appendfsync: 'everysec', 'aof-strict-everysec': 'yes' },
       rounds: 1,
       maxAnswers: 100,
       minMs: 3500,

@@ -62,5 +62,21 @@ test('a wait for the Raft log is reported', async () => {
   const { server, client, disk } = await start({ raft: 'yes', 'raft-port': await freePort() });
   await waitUntil('a leader', async () => (await client.call('SET', 'k', '1')) === 'OK');
   disk.hang('sync');
-  await expectReportedWait(server, disk, 'replicated_log', 'log-fsync');
+  await expectReportedWait(server, disk, 'consensus_log', 'log-fsync');
+});
+
+test('a rewrite blocks neither new connections nor commands while fsync hangs', async () => {
+  const { server, client, disk } = await start({});
+  // Only the journal's own sync hangs at first, so the rewrite gets as far as the switch of files.
+  for (const call of ['journal-sync', 'sync'] as const) {
+    disk.hang(call);
+    await client.must('SET', 'k', '1');
+    await untilInfo(client, /disk_wait_fsync:.*current_ms=[1-9]/);
+    const rewritten = (await server.connect()).must('BGREWRITEAOF');
+    await untilInfo(client, /aof_rewrite_in_progress:1.*disk_wait_fsync:\S*current_ms=\d{4}/s);
+    expect(await (await server.connect()).call('INCR', 'k')).toBe(2);
+    disk.resume();
+    await rewritten;
+    await untilInfo(client, /aof_rewrite_in_progress:0.*aof_last_bgrewrite_status:ok/s);
+  }
 });

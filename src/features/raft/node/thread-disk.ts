@@ -93,9 +93,9 @@ export class ThreadDisk implements StoreDisk {
   /** Measures the time until the returned callback runs. Of the regions' overlapping operations, the first counts. */
   private measured(done: Done): Done {
     const { waits } = this;
-    if (!waits?.begin('replicated_log')) return done;
+    if (!waits?.begin('consensus_log')) return done;
     return (error) => {
-      waits.end('replicated_log');
+      waits.end('consensus_log');
       done(error);
     };
   }

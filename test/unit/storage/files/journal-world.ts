@@ -108,6 +108,7 @@ export class JournalWorld {
     const fds = this.journals.map((_, shard) =>
       prepareIncrement({ files, directory: shardDirectory(place, shard), prefix: PREFIX, sequence }),
     );
+    for (let shard = 0; shard < shards; shard++) files.syncDirectory(shardDirectory(place, shard));
     const rotated = this.control.rotateJournals(
       this.journals,
       (shard, start) => beginIncrement(files, fds[shard], { shard, shards, start }),
