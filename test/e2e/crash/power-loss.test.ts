@@ -205,21 +205,10 @@ describeSkein(`power loss (seed ${SEED})`, () => {
   if (!WITH_HUNTS) return;
   test('a planted fault is detected: the directory is not synced after a rewrite', async () => {
     const forgotten: Plant = {
-      file: 'src/env/files.ts',
-      text: `name}\`);\n  files.syncDirectory(directory);`,
-      replacement: 'name}`);',
+      file: 'src/server/persistence/journal-rewrite.ts',
+      text: 'await this.sync([], this.directories);\n    for (let shard',
+      replacement: 'for (let shard',
     };
-    // The code that removes the old files also syncs the directory first.
-    const again: Plant = {
-      file: 'src/storage/files/data-set.ts',
-      text: 'files.syncDirectory(directory);\n  for (const name of left)',
-      replacement: 'for (const name of left)',
-    };
-    expect(await losePowerAfterRewrite([forgotten])).toBe(100);
-    // now and then another shard's thread syncs the directory after the last rename
-    const lose = async (): Promise<void> => {
-      for (let attempt = 0; attempt < 20; attempt++) await losePowerAfterRewrite([forgotten, again]);
-    };
-    await expect(lose()).rejects.toThrow(/missing/);
+    await expect(losePowerAfterRewrite([forgotten])).rejects.toThrow(/missing/);
   });
 });
