@@ -1,9 +1,9 @@
 /** A connection of the client program: sends commands, and reads replies and pushed messages in their order. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import net from 'node:net';
-import { join } from 'node:path';
 import { type Reply, ReplyDecoder } from '../../resp/reply-decoder.ts';
 import { frameText } from '../../resp/request-frame.ts';
+import { listCaDirectory, readCaBundle, readPem } from '../../server/net/tls/pem-files.ts';
 import type { CliOptions, TlsOptions } from './cli-options.ts';
 import { systemReason } from './option-values.ts';
 
@@ -36,11 +36,12 @@ async function openSocket({ host, port, socket, tls }: Address): Promise<net.Soc
 
 function tlsSettings(options: TlsOptions, host: string): import('node:tls').ConnectionOptions {
   const { cacert, cacertdir, cert, key, sni, ciphers, ciphersuites, insecure } = options;
-  const directory = cacertdir === undefined ? [] : readdirSync(cacertdir).map((name) => join(cacertdir, name));
-  const authorities = [...(cacert === undefined ? [] : [cacert]), ...directory].map((path) => readFileSync(path));
+  const directory = cacertdir === undefined ? [] : listCaDirectory(cacertdir).map(readPem);
+  const ca = [...(cacert === undefined ? [] : readCaBundle(cacert)), ...directory];
   const names = [ciphersuites, ciphers].filter((one) => one !== undefined);
   return {
-    ...(authorities.length > 0 ? { ca: authorities } : {}),
+    // An empty directory must not fall back to the public CAs.
+    ...(cacert === undefined && cacertdir === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert: readFileSync(cert) }),
     ...(key === undefined ? {} : { key: readFileSync(key) }),
     ...(sni === undefined ? (net.isIP(host) === 0 ? { servername: host } : {}) : { servername: sni }),

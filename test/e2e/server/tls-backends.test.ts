@@ -6,6 +6,7 @@ import net from 'node:net';
 import { join } from 'node:path';
 import type tls from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { STAGING_BYTES } from '../../../src/env/openssl.ts';
 import { uringError } from '../../../src/server/net/io-backend.ts';
 import { makeCertificate } from '../../support/certificates.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -234,11 +235,11 @@ describe.each(BACKENDS)('through %s', (backend) => {
   if (!isOpenSsl) return;
 
   test('settings that only node:tls accepts are served by it', async () => {
-    await set('tls-ciphers', 'TLS_AES_128_GCM_SHA256');
-    expect([await versionOf({}), await versionOf(TLS_12)]).toEqual(['TLSv1.3', 'refused']);
+    await set('tls-ciphers', AES_128.padEnd(STAGING_BYTES));
+    expect(await cipherOf(TLS_12)).toBe(AES_128);
     expect(await admin.must('INFO', 'server')).toContain('tls_backend:node\r');
     await waitUntil('the warning', () =>
-      server.log().includes('through node:tls, because OpenSSL refuses the ciphers'),
+      server.log().includes('through node:tls, because OpenSSL refuses a setting of'),
     );
     await set('tls-ciphers', '');
   });

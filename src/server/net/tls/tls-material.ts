@@ -4,12 +4,11 @@
  * The result is plain data, so that the thread that has read the files can hand it to all others (tls-store.ts).
  */
 import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { SecureVersion } from 'node:tls';
 import { authSettings } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { SettingName } from '../../../config/settings-table.ts';
+import { listCaDirectory, readCaBundle, readPem } from './pem-files.ts';
 import { tlsLibrary } from './tls-library.ts';
 
 /** The options of `tls.createSecureContext` that are plain values. */
@@ -17,6 +16,7 @@ export interface TlsMaterial {
   cert?: string;
   key?: string;
   passphrase?: string;
+  /** One certificate per element. */
   ca: string[];
   ciphers?: string;
   dhparam: string;
@@ -45,6 +45,8 @@ const VERSIONS: readonly [SecureVersion, number][] = [
   ['TLSv1.2', constants.SSL_OP_NO_TLSv1_2],
   ['TLSv1.3', constants.SSL_OP_NO_TLSv1_3],
 ];
+/** OpenSSL finds a certificate in a CA directory by the hash of its subject, and ignores all other file names. */
+const HASHED_NAME = /^[0-9a-f]{8}\.\d+$/;
 const DEFAULT_VERSIONS = 'TLSv1.2 TLSv1.3';
 const DEFAULT_CIPHERS = 'DEFAULT';
 const DEFAULT_SUITES = 'TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256';
@@ -128,16 +130,8 @@ function readAuthorities(settings: SettingsStore): string[] | null {
   const directory = settings.path('tls-ca-cert-dir');
   try {
     const paths = file === '' ? [] : [file];
-    // The TLS library finds a certificate by the hash of its subject, which is its name here.
-    if (directory !== '')
-      paths.push(
-        ...readdirSync(directory).flatMap((name) => (/^[0-9a-f]{8}\.\d+$/.test(name) ? join(directory, name) : [])),
-      );
-    return paths.map((path) => {
-      const text = readFileSync(path, 'latin1');
-      new X509Certificate(text);
-      return text;
-    });
+    if (directory !== '') paths.push(...listCaDirectory(directory, HASHED_NAME));
+    return paths.flatMap(readCaBundle);
   } catch (error) {
     throw new TlsSettingsError(`Failed to configure CA certificate(s) file/directory: ${(error as Error).message}`);
   }
@@ -147,7 +141,7 @@ function readAuthorities(settings: SettingsStore): string[] | null {
 function readNamed(settings: SettingsStore, name: SettingName, title: string): string {
   const path = settings.path(name);
   try {
-    return readFileSync(path, 'latin1');
+    return readPem(path);
   } catch (error) {
     throw new TlsSettingsError(`${title} ${path}: ${(error as Error).message}`);
   }
@@ -168,7 +162,7 @@ function withKeyPair(
   const keyTitle = 'Failed to load private key:';
   const key = readNamed(settings, keyName, keyTitle);
   if (key === '') throw new TlsSettingsError(`${keyTitle} ${settings.path(keyName)}: the file is empty`);
-  const passphrase = settings.text(passName);
+  const passphrase = Buffer.from(settings.text(passName), 'latin1').toString('utf8');
   const both = accepted({ ...withCert, key, passphrase }, `${keyTitle} ${settings.path(keyName)}`);
   // The TLS library takes keys of different kinds side by side, and then finds none for the certificate.
   if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey({ key, passphrase })))
@@ -188,13 +182,17 @@ function versions(text: string): Pick<TlsMaterial, 'minVersion' | 'maxVersion' |
   return { minVersion: allowed[0][0], maxVersion: allowed.at(-1)![0], secureOptions: off };
 }
 
+/**
+ * Node.js takes both cipher lists as one string, and assigns the names that begin with TLS_ to TLS 1.3. As in Redis, a
+ * name in the list of the wrong version must enable nothing, and each list needs at least one valid name.
+ */
 function withCiphers(settings: SettingsStore, material: TlsMaterial): TlsMaterial {
-  const ciphers = settings.text('tls-ciphers') || DEFAULT_CIPHERS;
-  const suites = settings.text('tls-ciphersuites') || DEFAULT_SUITES;
+  // A leading space, which OpenSSL skips, keeps such a name in the list for TLS 1.2.
+  const ciphers = (settings.text('tls-ciphers') || DEFAULT_CIPHERS).replace(/(^|:)(?=!?TLS_)/g, '$1 ');
   const withOld = accepted({ ...material, ciphers: `${DEFAULT_SUITES}:${ciphers}` }, 'Failed to configure ciphers');
-  // Node.js takes both lists as one, and tells them apart by this beginning.
-  if (!suites.split(':').every((suite) => suite.startsWith('TLS_')))
-    throw new TlsSettingsError(`Failed to configure ciphersuites: ${suites}`);
+  const names = (settings.text('tls-ciphersuites') || DEFAULT_SUITES).split(':').map((name) => name.trim());
+  const suites = names.filter((name) => name.startsWith('TLS_')).join(':');
+  if (suites === '') throw new TlsSettingsError(`Failed to configure ciphersuites: ${names.join(':')}`);
   return accepted({ ...withOld, ciphers: `${suites}:${ciphers}` }, 'Failed to configure ciphersuites');
 }
 
@@ -203,6 +201,6 @@ function withDhParams(settings: SettingsStore, material: TlsMaterial): TlsMateri
   const dhparam = readNamed(settings, 'tls-dh-params-file', 'Failed to load');
   const title = `${settings.path('tls-dh-params-file')}: failed to read DH params.`;
   // Node.js ignores a file without DH parameters.
-  if (!/^-----BEGIN (X9\.42 )?DH PARAMETERS-----/m.test(dhparam)) throw new TlsSettingsError(title);
+  if (!/^\uFEFF?-----BEGIN (X9\.42 )?DH PARAMETERS-----/m.test(dhparam)) throw new TlsSettingsError(title);
   return accepted({ ...material, dhparam }, title);
 }
