@@ -30,11 +30,10 @@ export function dial(
   const address = { host, port, onread, ...(fits && { localAddress: source, family }) };
   if (tls === false) return net.connect(address, onConnect);
   const material = tls === true ? readClientMaterial(settings) : { secureContext: tls };
-  // Public authorities sign for anybody, so without an authority of the operator's choice the name must fit.
-  if (tls === true && !namesAuthorities(settings)) {
-    const servername = net.isIP(host) === 0 ? host : undefined;
-    return tlsLibrary().connect({ ...address, ...material, ca: undefined, servername }, onConnect);
-  }
-  // As in Redis, the authority counts, not the name in the certificate.
-  return tlsLibrary().connect({ ...address, ...material, checkServerIdentity: () => undefined }, onConnect);
+  // Proxies route by SNI, which must not be an IP address (RFC 6066).
+  const servername = net.isIP(host) === 0 ? host : undefined;
+  // As in Redis, only the CA is checked. Public CAs sign for anybody, so with them the host name must match, too.
+  const usesPublicCas = tls === true && !namesAuthorities(settings);
+  const trust = usesPublicCas ? { ca: undefined } : { checkServerIdentity: () => undefined };
+  return tlsLibrary().connect({ ...address, ...material, ...trust, servername }, onConnect);
 }
