@@ -59,7 +59,6 @@ function bind({ foreign }: Libc) {
     SSL_CTX_set_timeout: toInt('SSL_CTX_set_timeout', pointer, long),
     SSL_CTX_set_session_id_context: toInt('SSL_CTX_set_session_id_context', pointer, pointer, int),
     SSL_CTX_get_cert_store: toPointer('SSL_CTX_get_cert_store', pointer),
-    SSL_CTX_add_client_CA: toInt('SSL_CTX_add_client_CA', pointer, pointer),
     SSL_CTX_use_certificate: toInt('SSL_CTX_use_certificate', pointer, pointer),
     SSL_CTX_use_PrivateKey: toInt('SSL_CTX_use_PrivateKey', pointer, pointer),
     SSL_CTX_check_private_key: toInt('SSL_CTX_check_private_key', pointer),

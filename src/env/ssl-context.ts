@@ -126,8 +126,8 @@ export class SslContext {
     const { library, context } = this;
     const { call } = library;
     const store = call.SSL_CTX_get_cert_store(context);
-    const trust = (one: bigint): number =>
-      call.X509_STORE_add_cert(store, one) && call.SSL_CTX_add_client_CA(context, one);
+    // As in Redis, the handshake does not list the CAs. Java refuses a handshake message of more than 32 KB.
+    const trust = (one: bigint): number => call.X509_STORE_add_cert(store, one);
     for (const text of ca)
       library.withBio(Buffer.from(text), (bio) => {
         while (this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, trust, 'an authority'));

@@ -13,7 +13,7 @@ import { Args } from '../../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { listenTcp, listenUnix, type SocketFile } from '../../../server/net/listener.ts';
 import { acceptCheckedTls } from '../../../server/net/node-internals/tls-accepting.ts';
-import { tlsLibrary } from '../../../server/net/tls/tls-library.ts';
+import { ServerContext } from '../../../server/net/tls/server-context.ts';
 import { readTlsMaterial } from '../../../server/net/tls/tls-material.ts';
 import type { Founding } from '../founding.ts';
 import { listenOptions } from './own-address.ts';
@@ -56,8 +56,8 @@ function serveCommands(socket: Socket, founding: Founding): void {
 
 /** Starts TLS. Clients need a certificate if they will need one when the server runs. */
 function secured(raw: Socket, settings: SettingsStore, authSetting: SettingName): Socket {
-  const secureContext = tlsLibrary().createSecureContext(readTlsMaterial(settings));
-  const socket = acceptCheckedTls(raw, secureContext, settings.text(authSetting) === 'yes');
+  const context = new ServerContext(readTlsMaterial(settings));
+  const socket = acceptCheckedTls(raw, context, settings.text(authSetting) === 'yes');
   return socket.on('error', () => socket.destroy());
 }
 

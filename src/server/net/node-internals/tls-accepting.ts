@@ -1,19 +1,25 @@
 /** TLS on a socket that is accepted already. Only `tls.Server` has a public way to its errors and its verdict. */
 import type { Socket } from 'node:net';
-import type { SecureContext, TLSSocket, TLSSocketOptions } from 'node:tls';
+import type { TLSSocket, TLSSocketOptions } from 'node:tls';
+import type { ServerContext } from '../tls/server-context.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
 import { missingPart } from './fallbacks.ts';
 
 /** Begins the server's side of TLS. The caller must listen for `error`, and ask `certificateError` after `secure`. */
-export function acceptTls(raw: Socket, options: TLSSocketOptions): TLSSocket {
-  const socket = new (tlsLibrary().TLSSocket)(raw, { ...options, isServer: true });
+export function acceptTls(raw: Socket, context: ServerContext, options: TLSSocketOptions): TLSSocket {
+  const socket = new (tlsLibrary().TLSSocket)(raw, {
+    ...options,
+    secureContext: context.secureContext,
+    isServer: true,
+  });
+  if (options.requestCert) context.omitCaNames(socket);
   // After the handshake, Node.js reports errors only by this event.
   return socket.on('_tlsError', () => socket.destroy());
 }
 
 /** Works like `acceptTls`. With `requestCert`, it closes the socket if the client has no valid certificate. */
-export function acceptCheckedTls(raw: Socket, secureContext: SecureContext, requestCert: boolean): TLSSocket {
-  const socket = acceptTls(raw, { secureContext, requestCert, rejectUnauthorized: true });
+export function acceptCheckedTls(raw: Socket, context: ServerContext, requestCert: boolean): TLSSocket {
+  const socket = acceptTls(raw, context, { requestCert, rejectUnauthorized: true });
   return socket.once('secure', () => requestCert && certificateError(socket) && socket.destroy());
 }
 

@@ -3,6 +3,7 @@
 import net from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { acceptCheckedTls } from '../node-internals/tls-accepting.ts';
+import { ServerContext } from '../tls/server-context.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
 import { readClientMaterial, readTlsMaterial } from '../tls/tls-material.ts';
 import { dial } from './dial.ts';
@@ -22,9 +23,8 @@ export const PLAIN_TRANSPORT: Transport = {
 export function transportOf(settings: SettingsStore): Transport {
   if (!settings.flag('tls-cluster'))
     return { ...PLAIN_TRANSPORT, connect: (host, port) => dial(settings, host, port, { tls: false }) };
-  const tls = tlsLibrary();
-  const server = tls.createSecureContext(readTlsMaterial(settings));
-  const client = tls.createSecureContext(readClientMaterial(settings));
+  const server = new ServerContext(readTlsMaterial(settings));
+  const client = tlsLibrary().createSecureContext(readClientMaterial(settings));
   return {
     connect: (host, port) => dial(settings, host, port, { tls: client }),
     accept: (raw) => acceptCheckedTls(raw, server, true),

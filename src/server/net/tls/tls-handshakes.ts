@@ -9,7 +9,7 @@
  */
 
 import type { Socket } from 'node:net';
-import type { SecureContext, TLSSocket } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import Denque from 'denque';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { SettingName } from '../../../config/settings-table.ts';
@@ -17,9 +17,9 @@ import { addressText } from '../../../env/addresses.ts';
 import type { Host, Timer } from '../../../env/host.ts';
 import type { SslConnection } from '../../../env/ssl-connection.ts';
 import { acceptTls, certificateError } from '../node-internals/tls-accepting.ts';
+import { ServerContext } from './server-context.ts';
 import { continueHandshake, DISCONNECTED, type EstablishedSsl, unreadSocket } from './ssl-handshake.ts';
 import type { SslServer } from './ssl-server.ts';
-import { tlsLibrary } from './tls-library.ts';
 import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 
@@ -64,7 +64,7 @@ export class TlsHandshakes {
   /** Sockets whose handshakes have not ended. */
   private readonly open = new Set<Socket>();
   /** The contexts of the store's version `contextVersion`, by the mode of client authentication. */
-  private readonly contexts = new Map<string, SecureContext>();
+  private readonly contexts = new Map<string, ServerContext>();
   private contextVersion = 0;
 
   constructor(deps: TlsHandshakesDeps) {
@@ -168,13 +168,13 @@ export class TlsHandshakes {
   private secure(raw: Socket, mode: string, fail: (reason: string) => void): TLSSocket {
     raw.allowHalfOpen = true;
     const { requestCert, rejectUnauthorized } = clientAuthOptions(mode);
-    const socket = acceptTls(raw, { secureContext: this.contextFor(mode), requestCert, rejectUnauthorized });
+    const socket = acceptTls(raw, this.contextFor(mode), { requestCert, rejectUnauthorized });
     socket.on('error', (error) => fail(reasonOf(error)));
     return socket;
   }
 
   /** Returns the context that all connections of a mode share until the settings change. */
-  private contextFor(mode: string): SecureContext {
+  private contextFor(mode: string): ServerContext {
     const { store } = this.deps;
     const { version } = store;
     if (this.contextVersion !== version) this.contexts.clear();
@@ -182,7 +182,7 @@ export class TlsHandshakes {
     let context = this.contexts.get(mode);
     if (context === undefined) {
       const { ticketKeys, sslTicketKeys: _, ...material } = store.read();
-      context = tlsLibrary().createSecureContext({
+      context = new ServerContext({
         ...material,
         ticketKeys: Buffer.from(ticketKeys, 'base64'),
         sessionIdContext: clientAuthOptions(mode).sessionIdContext,
