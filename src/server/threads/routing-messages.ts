@@ -47,6 +47,8 @@ export interface MovingTls {
   readonly ssl: SslInTransit;
   /** Bytes that were read and are not decrypted. They follow `input`. */
   readonly records: Uint8Array;
+  /** See SslWriter.keyUpdateCredit. */
+  readonly keyUpdateCredit: number;
 }
 
 export interface PackedSession {

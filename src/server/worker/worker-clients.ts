@@ -204,7 +204,8 @@ export class WorkerClients {
     const socket = socketOf(handle, { pauseOnCreate: true });
     this.records.takeOver(session.record, socketFd(socket));
     thread.counters[COUNTER.connectionMoves]++;
-    this.serve(socket, session, tls ? { ssl: sslServer.takeOver(tls.ssl), records: Buffer.from(tls.records) } : null);
+    const established = tls ? { ...tls, ssl: sslServer.takeOver(tls.ssl), records: Buffer.from(tls.records) } : null;
+    this.serve(socket, session, established);
     const connection = this.connections.get(session.id)!;
     if (session.closeAfterReply || this.records.killWanted(session.record)) return connection.close();
     if (input.length > 0) connection.continueWith(Buffer.from(input.buffer));

@@ -12,6 +12,8 @@ export const DISCONNECTED = 'the client has disconnected during the TLS handshak
 export interface EstablishedSsl {
   readonly ssl: SslConnection;
   readonly records: Buffer;
+  /** SslWriter.keyUpdateCredit, if the connection comes from another worker. */
+  readonly keyUpdateCredit?: number;
 }
 
 export interface HandshakeEvents {

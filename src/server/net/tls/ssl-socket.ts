@@ -24,7 +24,7 @@ const LEAD_BYTES = 64 * 1024;
 const PLAIN_BYTES = LEAD_BYTES + 512 * 1024;
 /**
  * A client may send this many records without data in a second. A KeyUpdate has 27 bytes and costs as much as several
- * commands, so one read of them would hold up all other clients.
+ * commands, so one read of them would hold up all other clients. SslWriter.keyUpdateCredit allows more.
  */
 const MAX_CONTROL_RECORDS = 64;
 const NO_BYTES = Buffer.alloc(0);
@@ -57,7 +57,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
   /** `makeSink` must call `createWriter`. */
   constructor(
     below: ClientSocket,
-    { ssl, records }: EstablishedSsl,
+    { ssl, records, keyUpdateCredit = 0 }: EstablishedSsl,
     host: Pick<Host, 'soon'>,
     makeSink: (socket: ClientSocket) => ByteSink,
   ) {
@@ -67,6 +67,7 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.host = host;
     this.held = records;
     this.sink = makeSink(this);
+    this.writer.keyUpdateCredit = keyUpdateCredit;
     this.writer.sendOwnRecords();
     // No command may run now, because a connection can arrive in the middle of a slow script.
     this.fallBehind();
@@ -139,12 +140,17 @@ export class SslSocket extends ClientSocket implements ByteSink {
   private handle(result: number): void {
     if (result === SSL_RESULT.ended) this.hasEnded = true;
     // With input left, the read has stopped behind a whole record.
-    else if (this.ssl.hasInput) this.controlRecords++;
+    else if (this.ssl.hasInput) this.countControlRecord();
     const isSent = this.writer.sendOwnRecords();
     if (result !== SSL_RESULT.failed && isSent && this.controlRecords <= MAX_CONTROL_RECORDS) return;
     // The sink hears of it at once, or a blocked client would be served.
     this.sink.onClose();
     this.destroy();
+  }
+
+  private countControlRecord(): void {
+    if (this.writer.keyUpdateCredit > 0) this.writer.keyUpdateCredit--;
+    else this.controlRecords++;
   }
 
   private fallBehind(): void {
@@ -208,7 +214,8 @@ export class SslSocket extends ClientSocket implements ByteSink {
     const { handle, input } = this.below.release();
     const records = new Uint8Array(Buffer.concat([this.held, ...input]));
     this.isClosed = true;
-    return { handle, input: [], tls: { ssl: this.ssl.handOver(), records } };
+    const { keyUpdateCredit } = this.writer;
+    return { handle, input: [], tls: { ssl: this.ssl.handOver(), records, keyUpdateCredit } };
   }
 }
 

@@ -17,6 +17,8 @@ const PASS_RECORDS = 8;
 const PASS_BYTES = PASS_RECORDS * RECORD_BYTES;
 /** OpenSSL answers each attempt to renegotiate with an alert. A client may leave this many of them unread. */
 const MAX_UNREAD_ANSWERS = 16;
+/** The bound of `keyUpdateCredit`. It covers 256 MB of a long reply in transit, or 16 MB in records of 1 KB. */
+const MAX_KEY_UPDATE_CREDIT = 16 * 1024;
 
 /** The thread's buffer for the records of a pass, or null while it is in use. */
 let spare: Buffer | null = null;
@@ -32,6 +34,11 @@ export interface SslWriterEvents {
 
 /** Keeps what the kernel does not take, in order and without a limit: the caller must watch `pendingBytes`. */
 export class SslWriter implements OutputWriter {
+  /**
+   * The number of key updates that are exempt from the client's rate limit: one for each record sent. When a key wears
+   * out, Java requests an update for each record that it reads, until the answer arrives behind all records in transit.
+   */
+  keyUpdateCredit = 0;
   private readonly socket: ClientSocket;
   private readonly below: OutputWriter;
   private readonly ssl: SslConnection;
@@ -77,6 +84,7 @@ export class SslWriter implements OutputWriter {
       const bytes = this.ssl.encrypt(buf, pos, Math.min(pos + RECORD_BYTES, end), records, at);
       if (bytes < 0) return this.events.destroy();
       at += bytes;
+      if (this.keyUpdateCredit < MAX_KEY_UPDATE_CREDIT) this.keyUpdateCredit++;
     }
     spare = null;
     this.isPassing = true;
