@@ -160,9 +160,9 @@ export class SslConnection {
     return this.isOpen && library.call.BIO_ctrl_pending(output) > 0 ? library.drain(output) : null;
   }
 
-  /** Makes the record close_notify. */
+  /** Makes the record close_notify, except after a fatal error, when OpenSSL forbids that. */
   shutDown(): void {
-    if (!this.isOpen) return;
+    if (!this.isOpen || this.failure !== '') return;
     this.library.call.SSL_shutdown(this.ssl);
     this.library.call.ERR_clear_error();
   }

@@ -50,6 +50,7 @@ export interface ReleasedSocket {
 /** The socket of a client, as its connection uses it. Node.js reads and writes it. */
 export class ClientSocket {
   readonly socket: Socket;
+  private tlsWriter: TlsWriter | null = null;
 
   constructor(socket: Socket) {
     this.socket = socket;
@@ -66,7 +67,8 @@ export class ClientSocket {
 
   /** Returns the socket's only writer. `onDrain` is called when the kernel has taken all pending bytes. */
   createWriter(onDrain: () => void): OutputWriter {
-    return new (this.isEncrypted ? TlsWriter : SocketWriter)(this.socket, onDrain);
+    if (this.isEncrypted) return (this.tlsWriter = new TlsWriter(this.socket, onDrain));
+    return new SocketWriter(this.socket, onDrain);
   }
 
   /**
@@ -94,7 +96,8 @@ export class ClientSocket {
   }
 
   destroy(): void {
-    this.socket.destroy();
+    if (this.tlsWriter === null) this.socket.destroy();
+    else this.tlsWriter.abort();
   }
 }
 

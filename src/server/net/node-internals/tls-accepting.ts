@@ -4,6 +4,7 @@ import type { TLSSocket, TLSSocketOptions } from 'node:tls';
 import type { ServerContext } from '../tls/server-context.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
 import { missingPart } from './fallbacks.ts';
+import { notifyOnDestroy } from './tls-closing.ts';
 
 /** Begins the server's side of TLS. The caller must listen for `error`, and ask `certificateError` after `secure`. */
 export function acceptTls(raw: Socket, context: ServerContext, options: TLSSocketOptions): TLSSocket {
@@ -20,7 +21,10 @@ export function acceptTls(raw: Socket, context: ServerContext, options: TLSSocke
 /** Works like `acceptTls`. With `requestCert`, it closes the socket if the client has no valid certificate. */
 export function acceptCheckedTls(raw: Socket, context: ServerContext, requestCert: boolean): TLSSocket {
   const socket = acceptTls(raw, context, { requestCert, rejectUnauthorized: true });
-  return socket.once('secure', () => requestCert && certificateError(socket) && socket.destroy());
+  return socket.once('secure', () => {
+    if (requestCert && certificateError(socket)) socket.destroy();
+    else notifyOnDestroy(socket);
+  });
 }
 
 /**

@@ -2,6 +2,7 @@
 import net from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import { notifyOnDestroy } from '../node-internals/tls-closing.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
 import { namesAuthorities, readClientMaterial } from '../tls/tls-material.ts';
 
@@ -35,5 +36,6 @@ export function dial(
   // As in Redis, only the CA is checked. Public CAs sign for anybody, so with them the host name must match, too.
   const usesPublicCas = tls === true && !namesAuthorities(settings);
   const trust = usesPublicCas ? { ca: undefined } : { checkServerIdentity: () => undefined };
-  return tlsLibrary().connect({ ...address, ...material, ...trust, servername }, onConnect);
+  const socket = tlsLibrary().connect({ ...address, ...material, ...trust, servername }, onConnect);
+  return socket.once('secureConnect', () => notifyOnDestroy(socket));
 }

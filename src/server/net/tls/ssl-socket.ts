@@ -200,7 +200,12 @@ export class SslSocket extends ClientSocket implements ByteSink {
     this.sink.onClose();
   }
 
+  /** Sends close_notify if the kernel takes it at once, so that the client can tell the close from a truncation. */
   override destroy(): void {
+    if (!this.isDestroyed) {
+      this.ssl.shutDown();
+      this.writer.sendOwnRecords();
+    }
     this.free();
     this.below.destroy();
   }
@@ -224,6 +229,8 @@ export function refuseEncrypted(socket: Socket, ssl: SslConnection): void {
   const handshake = ssl.takeOutput() ?? NO_BYTES;
   const record = Buffer.alloc(MAX_ENCRYPTED_BYTES);
   const bytes = ssl.encrypt(Buffer.from(TOO_MANY), 0, TOO_MANY.length, record, 0);
+  ssl.shutDown();
+  const closeNotify = ssl.takeOutput() ?? NO_BYTES;
   ssl.free();
-  closeWith(socket, Buffer.concat([handshake, record.subarray(0, Math.max(bytes, 0))]));
+  closeWith(socket, Buffer.concat([handshake, record.subarray(0, Math.max(bytes, 0)), closeNotify]));
 }

@@ -28,7 +28,7 @@ export interface SslWriterEvents {
   onDrain(): void;
   /** Called every second. */
   onSweep(): void;
-  /** Must free the SSL and destroy the socket. */
+  /** Must send close_notify, free the SSL and destroy the socket. */
   destroy(): void;
 }
 
@@ -129,10 +129,7 @@ export class SslWriter implements OutputWriter {
     this.events.onSweep();
   }
 
-  /** Sends close_notify first: otherwise the client could not tell the end from an attack that cuts it off. */
   end(): void {
-    this.ssl.shutDown();
-    this.sendOwnRecords();
     this.events.destroy();
   }
 }

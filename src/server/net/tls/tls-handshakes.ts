@@ -17,6 +17,7 @@ import { addressText } from '../../../env/addresses.ts';
 import type { Host, Timer } from '../../../env/host.ts';
 import type { SslConnection } from '../../../env/ssl-connection.ts';
 import { acceptTls, certificateError } from '../node-internals/tls-accepting.ts';
+import { notifyOnDestroy } from '../node-internals/tls-closing.ts';
 import { ServerContext } from './server-context.ts';
 import { continueHandshake, DISCONNECTED, type EstablishedSsl, unreadSocket } from './ssl-handshake.ts';
 import type { SslServer } from './ssl-server.ts';
@@ -129,8 +130,9 @@ export class TlsHandshakes {
     socket.once('end', () => fail(DISCONNECTED));
     const onSecure = (): void => {
       const refusal = this.refusalOf(socket, settings.text(authSetting));
-      if (refusal !== null) fail(refusal);
-      else if (done()) sink.onSecure(socket);
+      if (refusal !== null) return fail(refusal);
+      notifyOnDestroy(socket);
+      if (done()) sink.onSecure(socket);
     };
     socket.once('secure', host.guard(onSecure, undefined));
   }

@@ -7,6 +7,7 @@
  * write.
  */
 import type { Socket } from 'node:net';
+import { setImmediate } from '../../../env/real-time.ts';
 import { type WriteHandle, writeHandleBelow } from '../node-internals/write-requests.ts';
 import { SocketWriter } from '../socket-writer.ts';
 
@@ -26,6 +27,7 @@ export class TlsWriter extends SocketWriter {
   /** The bytes of the write in progress that count as pending. */
   private writingBytes = 0;
   private isEnding = false;
+  private isAborted = false;
 
   constructor(socket: Socket, onDrain: () => void) {
     super(socket, onDrain);
@@ -37,7 +39,7 @@ export class TlsWriter extends SocketWriter {
   }
 
   override write(buf: Buffer, start: number, end: number): boolean {
-    if (this.socket.destroyed) return true;
+    if (this.socket.destroyed || this.isAborted) return true;
     if (this.isWriting) return this.wait(buf, start, end);
     const passEnd = Math.min(end, start + PASS_BYTES);
     this.encrypt(buf.subarray(start, passEnd));
@@ -59,7 +61,7 @@ export class TlsWriter extends SocketWriter {
     this.isWriting = false;
     this.pendingBytes -= this.writingBytes;
     this.writingBytes = 0;
-    if (this.socket.destroyed) return;
+    if (this.socket.destroyed || this.isAborted) return;
     if (this.waiting.bytes > 0) {
       const bytes = this.waiting.take(PASS_BYTES);
       this.pendingBytes -= bytes.length;
@@ -87,5 +89,15 @@ export class TlsWriter extends SocketWriter {
   override end(): void {
     this.isEnding = true;
     if (!this.isWriting) this.socket.destroySoon();
+  }
+
+  /**
+   * Destroys the socket without sending the waiting output. A write that the kernel has taken ends before the next
+   * immediate, and close_notify can only be sent after that (`notifyOnDestroy`).
+   */
+  abort(): void {
+    this.isAborted = true;
+    if (this.isWriting) setImmediate(() => this.socket.destroy());
+    else this.socket.destroy();
   }
 }
