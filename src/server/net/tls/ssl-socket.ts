@@ -140,17 +140,12 @@ export class SslSocket extends ClientSocket implements ByteSink {
   private handle(result: number): void {
     if (result === SSL_RESULT.ended) this.hasEnded = true;
     // With input left, the read has stopped behind a whole record.
-    else if (this.ssl.hasInput) this.countControlRecord();
+    else if (this.ssl.hasInput && !this.writer.spendCredit()) this.controlRecords++;
     const isSent = this.writer.sendOwnRecords();
     if (result !== SSL_RESULT.failed && isSent && this.controlRecords <= MAX_CONTROL_RECORDS) return;
     // The sink hears of it at once, or a blocked client would be served.
     this.sink.onClose();
     this.destroy();
-  }
-
-  private countControlRecord(): void {
-    if (this.writer.keyUpdateCredit > 0) this.writer.keyUpdateCredit--;
-    else this.controlRecords++;
   }
 
   private fallBehind(): void {

@@ -17,8 +17,10 @@ const PASS_RECORDS = 8;
 const PASS_BYTES = PASS_RECORDS * RECORD_BYTES;
 /** OpenSSL answers each attempt to renegotiate with an alert. A client may leave this many of them unread. */
 const MAX_UNREAD_ANSWERS = 16;
-/** The bound of `keyUpdateCredit`. It covers 256 MB of a long reply in transit, or 16 MB in records of 1 KB. */
-const MAX_KEY_UPDATE_CREDIT = 16 * 1024;
+/** A requested key update takes OpenSSL two reads without data, and its answer may have to wait for the client. */
+const CREDIT_PER_RECORD = 3;
+/** This covers 256 MB of a long reply in transit, or 16 MB in records of 1 KB. */
+const MAX_KEY_UPDATE_CREDIT = 16 * 1024 * CREDIT_PER_RECORD;
 
 /** The thread's buffer for the records of a pass, or null while it is in use. */
 let spare: Buffer | null = null;
@@ -35,8 +37,9 @@ export interface SslWriterEvents {
 /** Keeps what the kernel does not take, in order and without a limit: the caller must watch `pendingBytes`. */
 export class SslWriter implements OutputWriter {
   /**
-   * The number of key updates that are exempt from the client's rate limit: one for each record sent. When a key wears
-   * out, Java requests an update for each record that it reads, until the answer arrives behind all records in transit.
+   * The number of reads without data and of unread answers that are exempt from the client's limits. Each record sent
+   * pays for one key update: when a key wears out, Java requests an update for each record that it reads, until the
+   * answer arrives behind all records in transit.
    */
   keyUpdateCredit = 0;
   private readonly socket: ClientSocket;
@@ -84,7 +87,7 @@ export class SslWriter implements OutputWriter {
       const bytes = this.ssl.encrypt(buf, pos, Math.min(pos + RECORD_BYTES, end), records, at);
       if (bytes < 0) return this.events.destroy();
       at += bytes;
-      if (this.keyUpdateCredit < MAX_KEY_UPDATE_CREDIT) this.keyUpdateCredit++;
+      if (this.keyUpdateCredit < MAX_KEY_UPDATE_CREDIT) this.keyUpdateCredit += CREDIT_PER_RECORD;
     }
     spare = null;
     this.isPassing = true;
@@ -114,15 +117,23 @@ export class SslWriter implements OutputWriter {
   }
 
   /**
-   * Sends the records that OpenSSL has made by itself: the end of the handshake, and alerts. Returns false if the
-   * client asks for such records and does not read them.
+   * Sends the records that OpenSSL has made by itself: the end of the handshake, key updates and alerts. Returns false
+   * if the client asks for such records and does not read them.
    */
   sendOwnRecords(): boolean {
     const records = this.ssl.takeOutput();
     if (records === null) return true;
     this.below.write(records, 0, records.length);
-    this.unreadAnswers = this.below.pendingBytes > 0 ? this.unreadAnswers + 1 : 0;
+    if (this.below.pendingBytes === 0) this.unreadAnswers = 0;
+    else if (!this.spendCredit()) this.unreadAnswers++;
     return this.unreadAnswers <= MAX_UNREAD_ANSWERS;
+  }
+
+  /** Takes one unit of `keyUpdateCredit`. Returns false if there is none. */
+  spendCredit(): boolean {
+    if (this.keyUpdateCredit === 0) return false;
+    this.keyUpdateCredit--;
+    return true;
   }
 
   sweep(): void {

@@ -52,3 +52,15 @@ test('a client cannot pile up alerts', () => {
   const { writer } = setUp();
   expect(Array.from({ length: 20 }, () => writer.sendOwnRecords()).indexOf(false)).toBe(16);
 });
+
+test.each([
+  [100, 300],
+  [20_000, 49_152],
+])('after %i records, %i more answers to key updates may be unread', (records, credit) => {
+  const { writer, drain } = setUp();
+  for (let i = 0; i < records; i++) {
+    writer.write(Buffer.from('x'), 0, 1);
+    drain();
+  }
+  expect(Array.from({ length: credit + 20 }, () => writer.sendOwnRecords()).indexOf(false)).toBe(credit + 16);
+});
