@@ -42,7 +42,7 @@ const QUICK = [
 const BEFORE_MERGE = [
   'test/compat/{command-metadata,newer-metadata,newer-reports,newer-scripts,old-files}.test.ts',
   'test/compat/{peer-files,replay-digests,script-numbers,script-replies,single-server,states-go-round}.test.ts',
-  'test/compat/{redis-vector-sets,stock-loads-files,unknown-types}.test.ts',
+  'test/compat/{redis-vector-sets,stock-loads-files,tls-configurations,unknown-types}.test.ts',
   'test/e2e/applications/{package-scripts,queue-patterns,rate-limiter-flexible,redlock,scheduler-scripts}.test.ts',
   'test/e2e/attach/{moving-memory,random-calls}.test.ts',
   'test/e2e/budgets/busy-servers.test.ts',

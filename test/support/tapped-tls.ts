@@ -1,5 +1,5 @@
 /** A TLS client whose bytes a test can change on their way, and which can send records that node:tls would not. */
-import { createCipheriv, createHmac } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,6 +11,8 @@ export const CONTENT = { alert: 21, handshake: 22, data: 23 } as const;
 /** The options that `record` needs. */
 export const KNOWN_SUITE: tls.ConnectionOptions = { minVersion: 'TLSv1.3', ciphers: 'TLS_AES_128_GCM_SHA256' };
 const TAG_BYTES = 16;
+const MAX_RECORDED_BYTES = 1 << 20;
+const CERTIFICATE_REQUEST = 13;
 
 /** HKDF-Expand-Label of RFC 8446, for up to 32 bytes. */
 function derive(secret: Buffer, label: string, bytes: number): Buffer {
@@ -31,6 +33,9 @@ export class TappedTls {
   tap = (bytes: Buffer): void => void this.raw.write(bytes);
   private secret: Buffer = Buffer.alloc(0);
   private sequence = 0;
+  private readonly secrets = new Map<string, Buffer>();
+  /** The first bytes of the server, still encrypted. */
+  private readonly recorded: Buffer[] = [];
 
   constructor(port: number, options: tls.ConnectionOptions = {}) {
     // Each error is followed by the close.
@@ -42,6 +47,7 @@ export class TappedTls {
       relay.close();
       between.on('error', () => {}).on('data', (bytes: Buffer) => this.tap(bytes));
       raw.on('data', (bytes: Buffer) => between.write(bytes));
+      raw.on('data', (bytes: Buffer) => raw.bytesRead <= MAX_RECORDED_BYTES && this.recorded.push(bytes));
       rawClosed.then(() => between.end());
     });
     relay.listen(path);
@@ -52,6 +58,7 @@ export class TappedTls {
     socket.on('data', (bytes: Buffer) => (this.received += bytes.toString('latin1')));
     socket.on('keylog', (line: Buffer) => {
       const [name, , secret] = String(line).trim().split(' ');
+      this.secrets.set(name, Buffer.from(secret, 'hex'));
       if (name === 'CLIENT_TRAFFIC_SECRET_0') this.secret = Buffer.from(secret, 'hex');
     });
     this.secured = new Promise((resolve) => {
@@ -77,6 +84,43 @@ export class TappedTls {
     this.secret = derive(this.secret, 'traffic upd', 32);
     this.sequence = 0;
     return record;
+  }
+
+  /** Returns the server's records under one secret, each followed by its content type. It needs KNOWN_SUITE. */
+  private decryptRecords(secretName: string): Buffer[] {
+    const secret = this.secrets.get(secretName)!;
+    const records: Buffer[] = [];
+    for (let rest = Buffer.concat(this.recorded); rest.length >= 5; rest = rest.subarray(5 + rest.readUInt16BE(3))) {
+      const body = rest.subarray(5, 5 + rest.readUInt16BE(3));
+      const nonce = derive(secret, 'iv', 12);
+      nonce.writeInt32BE(nonce.readInt32BE(8) ^ records.length, 8);
+      const cipher = createDecipheriv('aes-128-gcm', derive(secret, 'key', 16), nonce).setAAD(rest.subarray(0, 5));
+      try {
+        cipher.setAuthTag(body.subarray(-TAG_BYTES));
+        records.push(Buffer.concat([cipher.update(body.subarray(0, -TAG_BYTES)), cipher.final()]));
+      } catch {
+        // The record belongs to another phase of the connection.
+      }
+    }
+    return records;
+  }
+
+  /** Returns the extension types in the server's CertificateRequest. It needs KNOWN_SUITE. */
+  certificateRequestExtensions(): number[] {
+    const request = this.decryptRecords('SERVER_HANDSHAKE_TRAFFIC_SECRET').find(
+      ([type]) => type === CERTIFICATE_REQUEST,
+    )!;
+    const types: number[] = [];
+    // The extensions follow the message header, an empty context and their total length.
+    for (let at = 7; at < request.length - 1; at += 4 + request.readUInt16BE(at + 2))
+      types.push(request.readUInt16BE(at));
+    return types;
+  }
+
+  /** Returns true if the server's last record is close_notify, which node:tls does not tell. It needs KNOWN_SUITE. */
+  hasCloseNotify(): boolean {
+    const last = this.decryptRecords('SERVER_TRAFFIC_SECRET_0').at(-1);
+    return last?.equals(Buffer.from([1, 0, CONTENT.alert])) === true;
   }
 
   async reset(): Promise<void> {

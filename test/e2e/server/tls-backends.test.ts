@@ -164,6 +164,17 @@ describe.each(BACKENDS)('through %s', (backend) => {
     await waitUntil('the session has expired', isOver, undefined, 200);
   });
 
+  test('the certificate of a disabled user does not log in', async () => {
+    await set('tls-auth-clients-user', 'CN');
+    for (const [state, user] of Object.entries({ on: 'client', off: 'default' })) {
+      await admin.must('ACL', 'SETUSER', 'client', state, '+@all');
+      const client = await tlsClient(port);
+      const name = await client.call('ACL', 'WHOAMI');
+      client.close();
+      expect(name).toBe(user);
+    }
+  });
+
   test('a certificate that carries the text of another one gets its own user', async () => {
     for (const user of ['client', 'boss']) await admin.must('ACL', 'SETUSER', user, 'on', '+@all');
     await set('tls-auth-clients-user', 'CN');
@@ -250,6 +261,24 @@ describe.each(BACKENDS)('through %s', (backend) => {
     client.raw.write(Buffer.concat([...flood, client.record(CONTENT.data, 'PING\r\n')]));
     await Promise.race([client.closed, new Promise((resolve) => client.socket.once('data', resolve))]);
     expect(client.received).toBe('');
+  });
+
+  test('the key updates that a long reply allows survive a move to another worker', async () => {
+    await admin.must('SETRANGE', 'long', 4_000_000, 'x');
+    const clients = await Promise.all([1, 2].map(tapped));
+    for (const client of clients) client.raw.write(client.record(CONTENT.data, 'GET long\r\n'));
+    await waitUntil('the long replies', () => clients.every(({ received }) => received.endsWith('x\r\n')));
+    const enough = (await infoNumber(admin, 'connection_moves')) + 20;
+    await waitUntil('the clients have moved', async () => {
+      await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+      return (await infoNumber(admin, 'connection_moves')) >= enough;
+    });
+    for (const client of clients) {
+      const updates = Array.from({ length: 200 }, () => client.keyUpdate());
+      client.raw.write(Buffer.concat([...updates, client.record(CONTENT.data, 'PING\r\n')]));
+      await waitUntil('the reply', () => client.received.endsWith('+PONG\r\n'));
+      await client.reset();
+    }
   });
 
   test('connections move while they send, and keep their bytes and their user', async () => {
