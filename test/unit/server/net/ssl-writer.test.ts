@@ -54,11 +54,12 @@ test('a client cannot pile up alerts', () => {
 });
 
 test.each([
-  [100, 300],
-  [20_000, 49_152],
-])('after %i records, %i more answers to key updates may be unread', (records, credit) => {
+  [0, 30],
+  [49_149, 49_152],
+])('ten records raise a credit of %i to %i unread answers to key updates', (before, credit) => {
   const { writer, drain } = setUp();
-  for (let i = 0; i < records; i++) {
+  writer.keyUpdateCredit = before;
+  for (let i = 0; i < 10; i++) {
     writer.write(Buffer.from('x'), 0, 1);
     drain();
   }
