@@ -2,7 +2,7 @@
  * The node:tls context for accepted connections.
  *
  * Node.js lists the names of all CAs in its CertificateRequest, and has no option against that. Redis lists none. Java
- * refuses a handshake message of more than 32 KB, and 64 KB of names cannot be encoded at all, so long lists are omitted:
+ * refuses a handshake message of more than 32 KB, and 64 KB of names cannot be encoded, so long lists are omitted:
  *
  * - TLS 1.2: an OpenSSL option empties the list.
  * - TLS 1.3: that option leaves an empty extension, which RFC 8446 forbids and Java refuses. So the socket uses a
