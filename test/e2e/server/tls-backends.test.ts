@@ -6,6 +6,7 @@ import net from 'node:net';
 import { join } from 'node:path';
 import type tls from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { STAGING_BYTES } from '../../../src/env/openssl.ts';
 import { uringError } from '../../../src/server/net/io-backend.ts';
 import { makeCertificate } from '../../support/certificates.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -163,6 +164,17 @@ describe.each(BACKENDS)('through %s', (backend) => {
     await waitUntil('the session has expired', isOver, undefined, 200);
   });
 
+  test('the certificate of a disabled user does not log in', async () => {
+    await set('tls-auth-clients-user', 'CN');
+    for (const [state, user] of Object.entries({ on: 'client', off: 'default' })) {
+      await admin.must('ACL', 'SETUSER', 'client', state, '+@all');
+      const client = await tlsClient(port);
+      const name = await client.call('ACL', 'WHOAMI');
+      client.close();
+      expect(name).toBe(user);
+    }
+  });
+
   test('a certificate that carries the text of another one gets its own user', async () => {
     for (const user of ['client', 'boss']) await admin.must('ACL', 'SETUSER', user, 'on', '+@all');
     await set('tls-auth-clients-user', 'CN');
@@ -234,11 +246,11 @@ describe.each(BACKENDS)('through %s', (backend) => {
   if (!isOpenSsl) return;
 
   test('settings that only node:tls accepts are served by it', async () => {
-    await set('tls-ciphers', 'TLS_AES_128_GCM_SHA256');
-    expect([await versionOf({}), await versionOf(TLS_12)]).toEqual(['TLSv1.3', 'refused']);
+    await set('tls-ciphers', AES_128.padEnd(STAGING_BYTES));
+    expect(await cipherOf(TLS_12)).toBe(AES_128);
     expect(await admin.must('INFO', 'server')).toContain('tls_backend:node\r');
     await waitUntil('the warning', () =>
-      server.log().includes('through node:tls, because OpenSSL refuses the ciphers'),
+      server.log().includes('through node:tls, because OpenSSL refuses a setting of'),
     );
     await set('tls-ciphers', '');
   });
@@ -249,6 +261,24 @@ describe.each(BACKENDS)('through %s', (backend) => {
     client.raw.write(Buffer.concat([...flood, client.record(CONTENT.data, 'PING\r\n')]));
     await Promise.race([client.closed, new Promise((resolve) => client.socket.once('data', resolve))]);
     expect(client.received).toBe('');
+  });
+
+  test('the key updates that a long reply allows survive a move to another worker', async () => {
+    await admin.must('SETRANGE', 'long', 4_000_000, 'x');
+    const clients = await Promise.all([1, 2].map(tapped));
+    for (const client of clients) client.raw.write(client.record(CONTENT.data, 'GET long\r\n'));
+    await waitUntil('the long replies', () => clients.every(({ received }) => received.endsWith('x\r\n')));
+    const enough = (await infoNumber(admin, 'connection_moves')) + 20;
+    await waitUntil('the clients have moved', async () => {
+      await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
+      return (await infoNumber(admin, 'connection_moves')) >= enough;
+    });
+    for (const client of clients) {
+      const updates = Array.from({ length: 200 }, () => client.keyUpdate());
+      client.raw.write(Buffer.concat([...updates, client.record(CONTENT.data, 'PING\r\n')]));
+      await waitUntil('the reply', () => client.received.endsWith('+PONG\r\n'));
+      await client.reset();
+    }
   });
 
   test('connections move while they send, and keep their bytes and their user', async () => {

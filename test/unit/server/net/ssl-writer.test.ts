@@ -52,3 +52,16 @@ test('a client cannot pile up alerts', () => {
   const { writer } = setUp();
   expect(Array.from({ length: 20 }, () => writer.sendOwnRecords()).indexOf(false)).toBe(16);
 });
+
+test.each([
+  [0, 30],
+  [49_149, 49_152],
+])('ten records raise a credit of %i to %i unread answers to key updates', (before, credit) => {
+  const { writer, drain } = setUp();
+  writer.keyUpdateCredit = before;
+  for (let i = 0; i < 10; i++) {
+    writer.write(Buffer.from('x'), 0, 1);
+    drain();
+  }
+  expect(Array.from({ length: credit + 20 }, () => writer.sendOwnRecords()).indexOf(false)).toBe(credit + 16);
+});
