@@ -58,6 +58,7 @@ const write: typeof read = (...description) => ({
 export const BLOOM_COMMANDS: CommandSpec[] = [
   write('bf.reserve', -4, bfReserve, [double('error-rate'), integer('capacity'), EXPANSION, NONSCALING], {
     summary: 'Creates an empty Bloom filter.',
+    acl: ['bloom', 'fast'],
     complexity: 'O(1)',
   }),
   write('bf.add', 3, bfAdd, [ITEM], {

@@ -112,7 +112,13 @@ const READS = [
       keys: [oneKey(2, 'RO')],
       tips: ['nondeterministic_output'],
     }),
-    helpCommand('JSON.DEBUG', '1.0.0', 'json', ['json'], ['MEMORY <key> [<path>]', '    The bytes that values take.']),
+    helpCommand(
+      'JSON.DEBUG',
+      '1.0.0',
+      'json',
+      ['json', 'read'],
+      ['MEMORY <key> [<path>]', '    The bytes that values take.'],
+    ),
   ]),
 ];
 

@@ -49,6 +49,9 @@ declare module '../../engine/api/spec/spec.ts' {
 
 const family = commandFamily('search', 'search');
 const ALIAS = text('alias');
+/** ACL categories that Redis 8 assigns to commands whose flags do not imply them. */
+const DANGEROUS = ['search', 'dangerous'];
+const ADMIN = ['search', 'admin'];
 
 function definer(
   name: string,
@@ -126,6 +129,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     'Deletes an index, and with DD its keys.',
     [INDEX, optionalToken('DD')],
     {
+      acl: DANGEROUS,
       steps: dropSteps,
       freesOnly: true,
       complexity: 'O(1); with DD O(N) for N documents, in steps',
@@ -137,6 +141,7 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   family('ft._list', '2.0.0', -1, ['readonly', 'module'], [], {
     summary: 'Returns the names of all indexes, or the commands that create them.',
     complexity: 'O(N) for N indexes',
+    acl: ADMIN,
     arguments: [optionalToken('WITHCODE')],
     reach: 'all',
     run: replyingErrors(ftList),
@@ -174,12 +179,13 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       ],
     ),
   ]),
-  query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]),
+  { ...query('ft.tagvals', 3, ftTagvals, 'Returns all tags of a field.', [INDEX, text('field')]), acl: DANGEROUS },
   container('search', 'ft.config', '1.0.0', 'The settings of search, under their older names.', [
     family('get', '1.0.0', 3, ['module'], [], {
       summary: 'Returns options of search.',
       complexity: 'O(1)',
       arguments: [text('option')],
+      acl: ADMIN,
       session: ftConfigGet,
     }),
     family('set', '1.0.0', 4, ['admin', 'noscript', 'module'], [], {
@@ -188,12 +194,11 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
       arguments: [text('option'), text('value')],
       session: ftConfigSet,
     }),
-    helpCommand(
-      'FT.CONFIG',
-      '1.0.0',
-      'search',
-      ['search'],
-      ['GET <option>', '    The options whose names fit a pattern.', 'SET <option> <value>', '    Change one.'],
-    ),
+    helpCommand('FT.CONFIG', '1.0.0', 'search', ADMIN, [
+      'GET <option>',
+      '    The options whose names fit a pattern.',
+      'SET <option> <value>',
+      '    Change one.',
+    ]),
   ]),
 ];

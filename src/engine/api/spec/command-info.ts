@@ -154,7 +154,7 @@ function categoryBits(spec: CommandFacts, flagBits: number): number {
   if ((flagBits & FLAG.admin) !== 0) bits |= categoryBit(spec, 'admin') | categoryBit(spec, 'dangerous');
   if ((flagBits & FLAG.pubsub) !== 0) bits |= categoryBit(spec, 'pubsub');
   if ((flagBits & FLAG.blocking) !== 0) bits |= categoryBit(spec, 'blocking');
-  return bits | categoryBit(spec, (flagBits & FLAG.fast) !== 0 ? 'fast' : 'slow');
+  return bits | categoryBit(spec, (flagBits & FLAG.fast) !== 0 || spec.acl.includes('fast') ? 'fast' : 'slow');
 }
 
 function categoryBit(spec: CommandFacts, name: string): number {
