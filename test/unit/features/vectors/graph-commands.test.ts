@@ -67,6 +67,17 @@ describe('a vector set', () => {
       expect(server.call('VSIM', 'v', 'ELE', `e${i}`, 'EF', 16, 'COUNT', 1)).toEqual([`e${i}`]);
   });
 
+  test('finds the only vector that was added to a complete graph, or replaced in it', () => {
+    const { server, ks, info } = filled(1100, 'EF', 30);
+    for (const [i, name] of ['new', 'e0', 'e1099'].entries()) {
+      linkAll(ks.arena);
+      expect(info()).toMatchObject({ 'hnsw-backlog': 0 });
+      server.call('VADD', 'v', 'FP32', queries[i], name, 'M', 6);
+      expect(server.call('VSIM', 'v', 'FP32', queries[i], 'EF', 16, 'COUNT', 1)).toEqual([name]);
+      expect(info()).toMatchObject({ 'hnsw-backlog': 1 });
+    }
+  });
+
   test('shows its links, layer by layer', () => {
     const { server, ks, info } = filled(1100, 'EF', 30);
     linkAll(ks.arena);
@@ -235,6 +246,17 @@ describe('an index', () => {
     expect(recall('i', range(0.01))).toBeLessThan(1);
     expect(recall('i', range(2))).toBe(1);
     for (const keys of hits('i', range(0.2))) expect(new Set(keys).size).toBe(keys.length);
+  });
+
+  test('finds the only vector that was added to a complete graph, or replaced in it', () => {
+    for (const i of [0, 1]) {
+      settle();
+      expect(info('i')).toMatchObject({ hnsw_backlog: 0 });
+      server.call('HSET', 'new', 'v', queries[i]);
+      expect(hits('i', KNN)[i][0]).toBe('new');
+      expect(info('i')).toMatchObject({ hnsw_backlog: 1 });
+    }
+    server.call('DEL', 'new');
   });
 
   test('sees each write at once, keeps the links of a vector that stays, and gives its memory back', () => {
