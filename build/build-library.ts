@@ -38,7 +38,8 @@ const INNER = '-exports';
 /** This runs before any other code. An old Node.js would fail somewhere in it, with a message that does not help. */
 const VERSION_CHECK = `{
   const [major, minor] = process.versions.node.split('.').map(Number);
-  const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '.';
+  const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '. ' +
+    'In a clone of Skein, run your program with: npx node <file>. Elsewhere: npx node@26 <file>';
   if (major < 22 || (major === 22 && minor < 12))
     throw Object.assign(new Error(message), { code: 'SKEIN_UNSUPPORTED_RUNTIME' });
 }

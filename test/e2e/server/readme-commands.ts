@@ -28,7 +28,9 @@ function readmeCommands(isClone: boolean): string[] {
       // The packages are installed and built already, and CI runs the tests. The text names `npx skein` alone only to
       // warn of it.
       .map((line) => line.replace('npm install && ', ''))
-      .filter((line) => !['', 'npm install', 'npm test', 'npm run build', 'npx skein'].includes(line))
+      .filter((line) => !['', 'npm install', 'npm test', 'npx skein'].includes(line))
+      // The library example has a test of its own.
+      .filter((line) => !line.endsWith(' example.mjs'))
       .map((line) => (isClone ? line : line.replace(/^npm start( --(?= ))?/, 'npx skein')))
       // A whole run takes three minutes. A short one has a test of its own.
       .map((line) => (line === 'npx skein tune' ? `${line} --machine` : line))
