@@ -68,6 +68,12 @@ const BANS: readonly Ban[] = [
     allowed: (path) => !path.startsWith('test/') || path === 'test/support/wait-until.ts',
   },
   {
+    what: 'a unit test counts work, and has no time limit of its own',
+    // This matches literal limits of 1 to 999 seconds. A longer limit only extends the default for a long run.
+    pattern: /\btimeout: \d{1,3}_?000\b|^ *\}, \d{1,3}_?000\);|\bwithin\(.*, [\d_]+\);/m,
+    allowed: (path) => !path.startsWith('test/unit/'),
+  },
+  {
     what: 'instanceof fails for errors of another realm (src/env/thrown.ts)',
     pattern: /\binstanceof (Range)?Error\b/,
     allowed: (path) => !path.startsWith('src/') || /^src\/env\/thrown|\/dashboard\/page\//.test(path),

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { waitUntil, within } from '../../support/wait-until.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 
 const servers = new ServerGroup();
 let server: ServerProcess;
@@ -17,7 +17,7 @@ test('queued commands count toward client-query-buffer-limit, and exceeding it c
   await client.must('MULTI');
   const value = 'x'.repeat(100_000);
   for (let i = 0; i < 20 && !client.isLost; i++) await client.call('SET', `k${i}`, value).catch(() => {});
-  await within('the connection is closed', client.closed, 5000);
+  await client.closed;
   expect(await other.must('EXISTS', 'k0')).toBe(0);
   await other.must('CONFIG', 'SET', 'client-query-buffer-limit', '1gb');
   other.close();
@@ -66,7 +66,7 @@ test('EXEC waits for the end of CLIENT PAUSE WRITE if it writes', async () => {
   await client.must('SET', 'paused', '1');
   await reader.must('MULTI');
   await reader.must('GET', 'paused');
-  await other.must('CLIENT', 'PAUSE', 60_000, 'WRITE');
+  await other.must('CLIENT', 'PAUSE', 3_600_000, 'WRITE');
   const answer = client.call('EXEC');
   expect(await reader.must('EXEC')).toEqual([null]);
   expect(await other.must('GET', 'paused')).toBe(null);

@@ -1,6 +1,6 @@
 /** Tests the overlap check of CLIENT TRACKING prefixes, and its cost with many prefixes. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { InProcess } from './in-process.ts';
 
 const track = (server: InProcess, prefixes: readonly string[]): string =>
@@ -37,15 +37,21 @@ test('names the first two prefixes that overlap', () => {
   );
 });
 
-// Comparing all pairs would take half a minute.
-test('60,000 prefixes are compared quickly, also where two of them overlap', { timeout: 10_000 }, () => {
+test('the number of comparisons is linear in the number of prefixes, also where two of them overlap', () => {
   const server = new InProcess();
-  for (let from = 0; from < 60_000; from += 15_000)
-    expect(
-      track(
-        server,
-        Array.from({ length: 15_000 }, (_, i) => `${from + i}:`),
-      ),
-    ).toBe('+OK\r\n');
-  expect(track(server, ['x', '59999:x'])).toContain("Prefix '59999:x' overlaps with an existing prefix '59999:'");
+  const count = 500;
+  const prefixes = (from: number) => Array.from({ length: count }, (_, i) => `${from + i}:`);
+  const startsWith = vi.spyOn(String.prototype, 'startsWith');
+  onTestFinished(() => startsWith.mockRestore());
+  const replies = [prefixes(0), prefixes(count), [...prefixes(2 * count), '999:x']].map((added) =>
+    track(server, added),
+  );
+  const comparisons = startsWith.mock.calls.length;
+  expect(replies).toEqual([
+    '+OK\r\n',
+    '+OK\r\n',
+    expect.stringContaining("Prefix '999:x' overlaps with an existing prefix '999:'"),
+  ]);
+  expect(comparisons).toBeGreaterThan(count);
+  expect(comparisons).toBeLessThan(20 * count);
 });

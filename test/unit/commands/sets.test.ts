@@ -1,4 +1,5 @@
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Sets } from '../../../src/storage/types/sets/set-value.ts';
 import { InProcess } from './in-process.ts';
 import { keyInShard } from './seed-keys.ts';
 
@@ -250,9 +251,11 @@ describe('one set given many times', () => {
     expect(run('SINTERCARD', 20_001, 'none', ...many('a'))).toBe(':0\r\n');
   });
 
-  // Otherwise this would take a billion comparisons.
-  test('is iterated only once', { timeout: 10_000 }, () => {
-    for (let i = 0; i < 50_000; i += 1000) run('SADD', 'big', ...Array.from({ length: 1000 }, (_, j) => `m${i + j}`));
-    expect(run('SINTERCARD', 20_000, ...many('big'))).toBe(':50000\r\n');
+  test('is searched only once for each member', () => {
+    run('SADD', 'a', 'x', 'y', 'z');
+    const hasMember = vi.spyOn(Sets.prototype, 'hasMember');
+    onTestFinished(() => hasMember.mockRestore());
+    expect(run('SINTERCARD', 20_000, ...many('a'))).toBe(':3\r\n');
+    expect(hasMember.mock.calls.length).toBe(3);
   });
 });

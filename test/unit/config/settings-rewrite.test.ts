@@ -162,7 +162,7 @@ describe('CONFIG REWRITE', () => {
       }
     }
     expect(unreadable).toEqual([]);
-  }, 120_000);
+  });
 });
 
 test('a password that comes from a file is not written', () => {

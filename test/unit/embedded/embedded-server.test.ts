@@ -9,6 +9,7 @@ import { createServer } from '../../../src/embedded/embedded-server.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { settingsOf } from '../../../src/embedded/server-options.ts';
 import { frame } from '../../support/resp-client.ts';
+import { TIMEOUT_MS } from '../../support/wait-until.ts';
 
 const clients: Redis[] = [];
 const servers: SkeinServer[] = [];
@@ -224,7 +225,7 @@ describe('helpers for application tests', () => {
   test('a snapshot restores all keys with their types, databases and TTLs, also in another server', async () => {
     const [server, other] = [await start(), await start()];
     const client = connect(server.url);
-    await client.set('text', Buffer.from([0, 255, 10]), 'EX', 100);
+    await client.set('text', Buffer.from([0, 255, 10]), 'EX', 3000);
     await client.hset('hash', 'f', 'v');
     await client.zadd('sorted', 1.5, 'm');
     await client.xadd('stream', '1-1', 'f', 'v');
@@ -240,7 +241,7 @@ describe('helpers for application tests', () => {
       const reader = connect(one.url);
       expect(await reader.dbsize()).toBe(4);
       expect(await reader.getBuffer('text')).toEqual(Buffer.from([0, 255, 10]));
-      expect(await reader.ttl('text')).toBeGreaterThan(90);
+      expect(await reader.ttl('text')).toBeGreaterThan(2700);
       expect(await reader.hgetall('hash')).toEqual({ f: 'v' });
       expect(await reader.zscore('sorted', 'm')).toBe('1.5');
       expect(await reader.xlen('stream')).toBe(1);
@@ -323,7 +324,7 @@ describe('with ownThread', () => {
     const program = `
       const socket = require('node:net').connect(${server.port}, '127.0.0.1', () => socket.write('AUTH secret\\r\\n'));
       socket.on('data', () => process.exit(0));`;
-    expect(spawnSync(process.execPath, ['-e', program], { timeout: 10_000 })).toMatchObject({ status: 0 });
+    expect(spawnSync(process.execPath, ['-e', program], { timeout: TIMEOUT_MS })).toMatchObject({ status: 0 });
     await server.close();
     await server.closed;
     await expect(server.flush()).rejects.toThrow('The server has ended');

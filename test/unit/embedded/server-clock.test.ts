@@ -9,6 +9,7 @@ import { SharedClock } from '../../../src/embedded/shared-clock.ts';
 import { realNow } from '../../../src/env/real-time.ts';
 
 const YEAR_2001 = Date.UTC(2001, 0, 1);
+const isAscending = ([before, time, after]: number[]): boolean => before <= time && time <= after;
 const DAY_MS = 86_400_000;
 
 describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', (options) => {
@@ -64,7 +65,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect(server.clock.now() - YEAR_2001).toBeLessThan(DAY_MS);
     const { reply } = await block(3600);
     await server.clock.reset();
-    expect(Math.abs(server.clock.now() - Date.now())).toBeLessThan(60_000);
+    expect([Date.now() - 1000, server.clock.now(), Date.now() + 1000]).toSatisfy(isAscending);
     await client.rpush('jobs', 'a');
     expect(await reply).toEqual(['jobs', 'a']);
   });
@@ -96,7 +97,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect(await client.get('k')).toBe(null);
     expect(vi.getTimerCount()).toBe(0);
     vi.useRealTimers();
-    expect(Math.abs(Number((await client.time())[0]) * 1000 - Date.now())).toBeLessThan(60_000);
+    expect([Date.now() - 2000, Number((await client.time())[0]) * 1000, Date.now() + 1000]).toSatisfy(isAscending);
   });
 
   test('deletes expired keys by itself under fake timers', async () => {

@@ -13,7 +13,7 @@ import type { ServerOptions, SkeinServer } from '../../../../src/embedded/progra
 import type { SharedClock } from '../../../../src/embedded/shared-clock.ts';
 import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
 import { RespClient } from '../../../support/resp-client.ts';
-import { waitUntil } from '../../../support/wait-until.ts';
+import { TIMEOUT_MS, waitUntil } from '../../../support/wait-until.ts';
 
 const servers: SkeinServer[] = [];
 const directories: string[] = [];
@@ -322,7 +322,7 @@ describe('without a turn of the event loop', () => {
   test('time passes, and keys expire without being read', async () => {
     const { db } = await start({ port: false });
     for (let i = 0; i < 1000; i++) db.set(`k${i}`, i, { px: 5 });
-    const deadline = Date.now() + 40_000;
+    const deadline = Date.now() + TIMEOUT_MS;
     while (info(db, 'expired_keys') < 1000 && Date.now() < deadline);
     expect(info(db, 'expired_keys')).toBe(1000);
   });

@@ -96,7 +96,7 @@ test('accepted rules reach other threads, the ACL file and the configuration fil
     { numRuns: 600 },
   );
   expect(accepted).toBeGreaterThan(150);
-}, 120_000);
+});
 
 test.each([
   ['u', '(~a) +get)'],

@@ -57,18 +57,17 @@ export class SearchServer extends JsonServer {
   }
 
   /**
-   * Does what the workers do between commands, and returns the bytes of all indexes. `onStep` gets the ms of each step.
+   * Does what the workers do between commands, and returns the bytes of all indexes. `onStep` runs after each step.
    */
-  indexBytes(onStep: (ms: number) => void = () => {}): number {
+  indexBytes(onStep: () => void = () => {}): number {
     const { ctx } = this.parts().executor;
     let bytes = 0;
     for (const ks of this.access.spaces) {
       const indexes = indexesOf(ctx, ks.shard);
       for (let hasMore = true; hasMore; ) {
-        const beganMs = performance.now();
         ctx.beginBackgroundStep();
         hasMore = indexes.maintain(this.nowMs, () => performance.now());
-        onStep(performance.now() - beganMs);
+        onStep();
       }
       bytes += ks.index!.arena.liveBytes();
     }

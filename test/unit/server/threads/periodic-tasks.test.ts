@@ -1,45 +1,54 @@
 import { expect, test } from 'vitest';
-import { processHost } from '../../../../src/env/host.ts';
-import { runPeriodically } from '../../../../src/server/threads/periodic-tasks.ts';
-import { waitUntil } from '../../../support/wait-until.ts';
+import { systemClock } from '../../../../src/env/clock.ts';
+import { type PeriodicTask, runPeriodically } from '../../../../src/server/threads/periodic-tasks.ts';
 
 const NEVER = 1e9;
 
-test('tasks run in the order of the list, each at its interval, which may change', async () => {
+/** Runs the tasks on a simulated clock. `advance(ms)` returns the names of the tasks that ran in that time. */
+function simulate(intervals: Omit<PeriodicTask, 'run'>[], isIdle?: () => boolean) {
   const ran: string[] = [];
-  const task = (name: string, everyMs: number) => ({ name, everyMs, run: () => ran.push(name) });
-  const tasks = [task('rare', NEVER), task('first', 2), task('second', 2)];
-  runPeriodically(processHost, tasks, () => 0);
-  await waitUntil('several rounds', () => ran.length >= 6);
-  expect(ran.slice(0, 4)).toEqual(['first', 'second', 'first', 'second']);
-  expect(ran).not.toContain('rare');
+  const tasks = intervals.map((task) => ({ ...task, run: () => ran.push(task.name) }));
+  const timers = new Set<{ dueMs: number; run: () => void }>();
+  let nowMs = 0;
+  const after = (ms: number, run: () => void) => {
+    const timer = { dueMs: nowMs + ms, run };
+    timers.add(timer);
+    return { close: () => timers.delete(timer), unref() {} };
+  };
+  const uptimeMs = () => nowMs;
+  const wake = runPeriodically({ clock: { ...systemClock, uptimeMs }, after }, tasks, uptimeMs, isIdle);
+  const advance = (ms: number): string[] => {
+    for (let step = 0; step < ms; step++) {
+      nowMs++;
+      for (const timer of timers) if (timer.dueMs <= nowMs && timers.delete(timer)) timer.run();
+    }
+    return ran.splice(0);
+  };
+  return { tasks, wake, advance };
+}
+
+test('tasks run in the order of the list, each at its interval, which may change', () => {
+  const { tasks, advance } = simulate([
+    { name: 'rare', everyMs: NEVER },
+    { name: 'first', everyMs: 2 },
+    { name: 'second', everyMs: 2 },
+  ]);
+  expect(advance(4)).toEqual(['first', 'second', 'first', 'second']);
   tasks[0].everyMs = 1;
-  await waitUntil('the changed interval', () => ran.includes('rare'));
-  for (const one of tasks) one.everyMs = NEVER;
+  expect(advance(3)).toEqual(['rare', 'first', 'second', 'rare']);
 });
 
-test('in idle mode tasks run rarely, and waking restores their intervals at once', async () => {
-  const ran: string[] = [];
+test('in idle mode tasks run rarely, and waking restores their intervals at once', () => {
   let isIdle = false;
-  const tasks = [
-    { name: 'often', everyMs: 2, run: () => ran.push('often') },
-    { name: 'punctual', everyMs: NEVER, idleMs: 20, run: () => ran.push('punctual') },
+  const intervals = [
+    { name: 'often', everyMs: 2 },
+    { name: 'punctual', everyMs: NEVER, idleMs: 20 },
   ];
-  const wake = runPeriodically(
-    processHost,
-    tasks,
-    () => 0,
-    () => isIdle,
-  );
-  await waitUntil('usual rounds', () => ran.length >= 3);
+  const { wake, advance } = simulate(intervals, () => isIdle);
+  expect(advance(6)).toEqual(['often', 'often', 'often']);
   isIdle = true;
-  await waitUntil('rounds of a server that rests', () => ran.filter((name) => name === 'punctual').length >= 10);
-  // Ten runs took at least 200 ms. Without idle mode, the frequent task would have run far more often.
-  expect(ran.slice(ran.indexOf('punctual')).filter((name) => name === 'often').length).toBeLessThan(5);
+  expect(advance(200)).toEqual(['often', ...Array(10).fill('punctual')]);
   isIdle = false;
-  const before = ran.length;
   wake();
-  await waitUntil('usual rounds again', () => ran.length >= before + 3);
-  expect(ran.slice(before)).not.toContain('punctual');
-  tasks[0].everyMs = NEVER;
+  expect(advance(6)).toEqual(['often', 'often', 'often']);
 });

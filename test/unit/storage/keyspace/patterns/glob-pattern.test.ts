@@ -29,17 +29,12 @@ test('a long pattern matches the same texts as globMatch', () => {
   );
 });
 
-// The test takes a fraction of a second. Only matching without shortening reaches the timeout: it reads 3 MB for each
-// of 60,000 texts.
-test('patterns with 3 MB of stars or bracket contents match quickly', { timeout: 60_000 }, () => {
+test('patterns with 3 MB of stars or bracket contents are shortened to a few bytes', () => {
   const glob = new GlobPattern();
   for (const pattern of [`${'*'.repeat(3e6)}x`, `*[${'ab'.repeat(1.5e6)}]x`]) {
     glob.set(bytes(pattern), 0, pattern.length);
-    let fitting = 0;
-    for (let i = 0; i < 30_000; i++) {
-      const text = bytes(`cccccccccccccc${i % 3 === 0 ? 'ax' : 'ay'}`);
-      if (glob.fits(text, 0, text.length)) fitting++;
-    }
-    expect(fitting).toBe(10_000);
+    // Each match reads this range of the pattern, so its length bounds the work.
+    expect(glob['end'] - glob['start']).toBeLessThan(10);
+    expect(['ccax', 'ccay'].map((text) => glob.fits(bytes(text), 0, text.length))).toEqual([true, false]);
   }
 });
