@@ -2,6 +2,8 @@
  * The lines about modules in a configuration of Redis 8 or Redis Stack. Skein loads no module, but these lines must not
  * stop its start: the log says what has no effect. Any other module still does, because it may guard the data.
  */
+import type { Setting } from './setting.ts';
+import { SETTINGS, type SettingName } from './settings-table.ts';
 
 /** How a configuration names a module. */
 export interface ModuleLines {
@@ -24,13 +26,34 @@ export function addModuleLines(lines: ModuleLines): void {
   modules.push(lines);
 }
 
-/** Returns what of `loadmodule path args …` has no effect, for the log, or null if the module is not known. */
-export function ignoredPartsOfModule([path, ...args]: readonly string[]): string[] | null {
-  const name = path.split(/[\\/]/).at(-1)!;
-  const module = modules.find(({ file }) => file?.test(name.toLowerCase()));
+interface ModuleLine {
+  /** The settings that the arguments stand for. */
+  readonly settings: [name: SettingName, value: string][];
+  /** The parts of the line that have no effect, as texts for the log. */
+  readonly ignored: string[];
+}
+
+/** Parses the words after `loadmodule`. Returns null if the module is not known. */
+export function parseModuleLine([path, ...args]: readonly string[]): ModuleLine | null {
+  const fileName = path.split(/[\\/]/).at(-1)!;
+  const module = modules.find(({ file }) => file?.test(fileName.toLowerCase()));
   if (module === undefined) return null;
-  const parts = module.lacks === undefined ? [] : [`loadmodule ${name} (Skein lacks ${module.lacks})`];
-  return args.length === 0 ? parts : [...parts, `the arguments of loadmodule ${name}`];
+  const line: ModuleLine = { settings: [], ignored: [] };
+  if (module.lacks !== undefined) line.ignored.push(`loadmodule ${fileName} (Skein lacks ${module.lacks})`);
+  const candidates = SETTINGS.filter(({ name }) => module.settings?.test(name));
+  let hasUnknown = false;
+  for (let i = 0; i < args.length; i++) {
+    const setting = candidates.find(({ moduleArgument }) => moduleArgument === args[i].toUpperCase());
+    if (setting === undefined) hasUnknown = true;
+    else line.settings.push([setting.name, moduleArgumentValue(setting, args[++i] ?? '')]);
+  }
+  if (hasUnknown) line.ignored.push(`some arguments of loadmodule ${fileName}`);
+  return line;
+}
+
+/** Converts the value of a module argument to the value of its setting: -1 for a maximum selects the default. */
+export function moduleArgumentValue({ moduleArgument, codec, defaultValue }: Setting, value: string): string {
+  return value === '-1' && moduleArgument?.startsWith('MAX') ? codec.format(defaultValue) : value;
 }
 
 /** Returns true if this is named like a setting of a known module; case does not matter. */

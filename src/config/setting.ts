@@ -8,6 +8,8 @@ import { EnumCodec, IntegerCodec, Refusal, TextCodec, YesNoCodec } from './setti
 export interface SettingOptions {
   /** A second name. CONFIG GET lists both. */
   readonly alias?: string;
+  /** The name of this setting among the arguments of `loadmodule`, in upper case. */
+  readonly moduleArgument?: string;
   /** Default of a server without a configuration file, if it differs. */
   readonly defaultWithoutFile?: string;
   /**
@@ -49,8 +51,8 @@ export interface SettingOptions {
   /** CONFIG REWRITE keeps its lines as they are. */
   readonly keepsLines?: boolean;
   /**
-   * The feature that it needs, if this version lacks it and users rely on the setting for safety. Ignoring it would be
-   * dangerous, so any value but the default stops the start, and CONFIG SET refuses it.
+   * The feature that it needs, if this version lacks it and the setting changes replies or protects users.
+   * Any value but the default stops the start, and CONFIG SET refuses it.
    */
   readonly missingFeature?: string;
 }

@@ -50,7 +50,8 @@ export interface Codec {
   writeNumbers(value: SettingValue, into: Float64Array, at: number): void;
 }
 
-abstract class NumberCodec implements Codec {
+/** The base of codecs whose value is one number in the shared store. */
+export abstract class NumberCodec implements Codec {
   readonly kind = 'number';
   readonly manyWords: boolean = false;
   readonly numberCount = 0;

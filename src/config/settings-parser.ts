@@ -3,7 +3,7 @@
  * (`--name value …`). They form one text with continuous line numbers, and later lines win.
  */
 import { resolve } from 'node:path';
-import { ignoredPartsOfModule, isModuleSetting } from './module-lines.ts';
+import { isModuleSetting, parseModuleLine } from './module-lines.ts';
 import { nearestWord } from './nearest-word.ts';
 import { isRemovedSetting } from './removed-settings.ts';
 import { readSecretFiles } from './secret-files.ts';
@@ -218,17 +218,22 @@ class Start {
     }
     if (WITHDRAWN.includes(name) && rest.length === 1) return null;
     if (name === 'include' && rest.length === 1) return this.#include(rest[0], location);
-    if (name === 'loadmodule' && rest.length >= 1) return this.#loadModule(rest);
+    if (name === 'loadmodule' && rest.length >= 1) return this.#loadModule(rest, location);
     if (name.includes('.'))
       return 'Module Configuration detected without loadmodule directive or no ApplyConfig call: aborting';
     if (name === 'sentinel') return 'sentinel directive while not in sentinel mode';
     return `Bad directive or wrong number of arguments${suggestion(name)}`;
   }
 
-  #loadModule(words: string[]): string | null {
-    const parts = ignoredPartsOfModule(words);
-    if (parts === null) return `Can't load module from ${words[0]}: native modules are not supported`;
-    for (const part of parts) this.#ignored.add(fromByteString(part));
+  #loadModule(words: string[], location: string): string | null {
+    const line = parseModuleLine(words);
+    if (line === null) return `Can't load module from ${words[0]}: native modules are not supported`;
+    for (const part of line.ignored) this.#ignored.add(fromByteString(part));
+    for (const [name, value] of line.settings) {
+      // As in Redis, a setting's own line overrides the module argument, whichever comes first.
+      const errorText = this.#mentioned.has(name) ? null : this.#readLine([name, value], location);
+      if (errorText !== null) return `${name}: ${errorText}`;
+    }
     return null;
   }
 

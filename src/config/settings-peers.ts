@@ -45,13 +45,6 @@ const IGNORED = [
   choice('rdb-version-check', ['strict', 'relaxed'], 'strict', 'Whether to try snapshots of unknown versions.'),
   yesNo('dual-channel-replication-enabled', 'no', 'Send the snapshot to a replica on a second connection.'),
   size('replica-full-sync-buffer-limit', '0', 0, LONG_MAX, 'Changes that a replica keeps while it loads a snapshot.'),
-  integer(
-    'cluster-blacklist-ttl',
-    60,
-    0,
-    LONG_MAX,
-    'Seconds for which a forgotten node cannot return. Skein takes 60.',
-  ),
   integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Milliseconds for CLUSTER FAILOVER. Skein takes 5000.'),
   choice(
     'cluster-config-save-behavior',
@@ -105,6 +98,9 @@ const REFUSED = [
   text('cluster-announce-client-ipv6', '', 'Address that clients with IPv6 get for this node.', CLIENT_ADDRESS),
   integer('cluster-announce-client-port', 0, 0, 65535, 'Port that clients get for this node.', CLIENT_ADDRESS),
   integer('cluster-announce-client-tls-port', 0, 0, 65535, 'TLS port that clients get for this node.', CLIENT_ADDRESS),
+  integer('cluster-blacklist-ttl', 60, 0, LONG_MAX, 'Seconds for which a forgotten node cannot return.', {
+    missingFeature: 'configurable ban time for forgotten nodes',
+  }),
   text('hash-seed', '', 'Seed with which a cursor of SCAN is valid on several servers.', {
     atStart: true,
     missingFeature: 'cursors that are valid on other servers',

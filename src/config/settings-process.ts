@@ -87,7 +87,10 @@ export const PROCESS_SETTINGS = [
   }),
   text('bgsave-cpulist', '', 'CPUs for background snapshots.', { alias: 'bgsave_cpulist', atStart: true }),
   text('ignore-warnings', '', 'Warnings that do not stop the start.', { mayBeEmpty: true }),
-  text('locale-collate', '', 'Locale for SORT ALPHA. Empty = from the environment.', { mayBeEmpty: true }),
+  text('locale-collate', '', 'Locale for SORT ALPHA. Skein compares bytes, so it accepts only C, C.UTF-8 and POSIX.', {
+    mayBeEmpty: true,
+    check: (locale) => (/^(|C|POSIX|C\.UTF-?8)$/i.test(locale) ? null : 'this version has no collation by locale'),
+  }),
   integer('hz', 10, 0, INT_MAX, 'Background tasks, such as expiry, run this often per second (1..500).', {
     clamp: [1, 500],
     implemented: true,
@@ -226,6 +229,7 @@ export const PROCESS_SETTINGS = [
   ),
   yesNo('lua-enable-deprecated-api', 'no', 'Let scripts use functions that Redis has deprecated.', {
     alias: 'lua-enable-insecure-api',
+    missingFeature: 'getfenv, setfenv or newproxy in scripts',
     atStart: true,
     isHidden: true,
   }),

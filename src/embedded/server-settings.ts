@@ -336,6 +336,12 @@ export interface ServerSettings {
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
   /** Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker. Default: no. */
   'cluster-ports'?: boolean | 'yes' | 'no';
+  /** Default false positive rate of a new Bloom filter. More than 0.25 counts as 0.25. Default: 0.01. */
+  'bf-error-rate'?: number;
+  /** Default capacity of a new Bloom filter. Default: 100. */
+  'bf-initial-size'?: number;
+  /** Default EXPANSION of a new Bloom filter. 0 = NONSCALING. Default: 2. */
+  'bf-expansion-factor'?: number;
   /** Milliseconds of work after which a query without TIMEOUT gets an error. 0 = no limit. Default: 30000. */
   'search-timeout'?: number;
   /** The dialect of a query without DIALECT. Default: 1. */
@@ -353,6 +359,8 @@ export interface ServerSettings {
     | 'HAMMING';
   /** Maximum of offset plus count in the LIMIT of FT.SEARCH. More than a million counts as a million. Default: 1000000. */
   'search-max-search-results'?: number;
+  /** Maximum count in a LIMIT of FT.AGGREGATE and FT.HYBRID. The default means no limit. Default: 2147483648. */
+  'search-max-aggregate-results'?: number;
   /** A prefix, suffix or infix with fewer bytes finds nothing. Default: 2. */
   'search-min-prefix'?: number;
   /** Milliseconds after which a cursor that nobody reads is deleted. MAXIDLE can only choose less. Default: 300000. */

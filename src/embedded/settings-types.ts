@@ -30,6 +30,7 @@ function typeOf({ name, codec }: Setting): string {
     return codec.words.includes('yes') && codec.words.includes('no') ? `boolean | ${words}` : words;
   }
   if (codec instanceof IntegerCodec) return codec.accepts.startsWith('integer') ? 'number' : 'number | string';
+  if (codec.accepts.startsWith('number between')) return 'number';
   return codec.manyWords ? 'string | readonly string[]' : 'string';
 }
 

@@ -11,6 +11,7 @@
  *              (rule "closed records").
  */
 
+import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -188,6 +189,8 @@ export class CommandContext implements RecordingOperation {
   readView: ReadView | null = null;
   /** The max length of a string, in bytes (proto-max-bulk-len). */
   maxBulkBytes = 0;
+  /** The server's settings, or null in a context that only applies records. No record may depend on them. */
+  settings: SettingsStore | null = null;
   /** The limits of the memory of the shards, for budgets. */
   shardLimits: ShardLimits = NO_SHARD_LIMITS;
   /** The budget of what runs now. It is null until that asks for it, so most commands make none. */

@@ -206,6 +206,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
+  ctx.settings = serving.settings = server.settings;
   const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, deps.reply, deps.running);
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;

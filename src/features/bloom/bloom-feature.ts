@@ -1,7 +1,9 @@
 /** The feature Bloom filters, with the BF commands of RedisBloom. */
 import type { Feature } from '../../server/main/feature.ts';
 import { BLOOM_COMMANDS } from './bloom-commands.ts';
+import { BLOOM_SETTINGS } from './bloom-settings.ts';
 import { BLOOM_TYPE } from './bloom-type.ts';
+import { defaultsError } from './filter-options.ts';
 
 export const BLOOM_FILTERS: Feature = {
   isOn: () => true,
@@ -12,6 +14,9 @@ export const BLOOM_FILTERS: Feature = {
     settings: /^(bf|cf)[-.]/,
     lacks: 'Cuckoo filters, Count-min sketches, Top-K and t-digests',
   },
+  settings: BLOOM_SETTINGS,
+  settingsTitle: 'Bloom filters',
+  settingsConflict: defaultsError,
   types: [BLOOM_TYPE],
   aclCategories: ['bloom'],
   commands: BLOOM_COMMANDS,

@@ -8,7 +8,16 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
-import { DEFAULT_SHAPE, type Insertion, parseInsert, parseReserve } from './filter-options.ts';
+import {
+  configuredDefaults,
+  type FilterParameters,
+  type Insertion,
+  type NewFilter,
+  parseInsert,
+  parseReserve,
+  RECORD_DEFAULTS,
+  shapeOf,
+} from './filter-options.ts';
 import { extentFor, type Shape } from './filter-shape.ts';
 import { ADD, filtersOf, ROOT, TYPE_BLOOM } from './filters.ts';
 
@@ -16,8 +25,13 @@ const EVENT = keyEvents(EVENT_CLASS.module, ['bf.reserve', 'bf.add', 'bf.madd', 
 const NOT_FOUND = 'ERR not found';
 /** The memory for an entry and for the growth of the keyspace's table. */
 const SLACK_BYTES = 1 << 20;
-/** The insertion of BF.ADD and BF.MADD. */
-const PLAIN: Insertion = { shape: DEFAULT_SHAPE, firstItem: 2 };
+/** The insertion of BF.ADD and BF.MADD into a filter that exists. */
+const INTO_EXISTING: Insertion = { shape: null, firstItem: 2 };
+
+/** Returns the values of omitted parameters. Records ignore the settings, so every replay creates the same filter. */
+function defaultsOf(ctx: CommandContext): FilterParameters {
+  return ctx.isRecord ? RECORD_DEFAULTS : configuredDefaults(ctx.settings!);
+}
 
 /** Returns the root of the filter that the last look-up has found, or 0. */
 function foundRoot({ ks, entry }: CommandContext): number {
@@ -53,27 +67,30 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
 }
 
 export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const shape = parseReserve(args);
+  const defaults = defaultsOf(ctx);
+  const shape = parseReserve(args, defaults);
   if (typeof shape === 'string') return reply.error(shape);
   if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
   if (ctx.entry !== 0) return reply.error('ERR item exists');
   if (prepare(ctx, shape, 0, reply) === 0) return;
   ctx.signalModified(1, EVENT['bf.reserve']);
+  if (defaults !== RECORD_DEFAULTS)
+    record(ctx, 'BF.RESERVE', [shape.errorRate, shape.capacity, 'EXPANSION', shape.expansion]);
   reply.ok();
 }
 
 /**
  * Adds the items up to the first one that a full filter refuses. That one gets an error, and those behind it get no
- * reply.
+ * reply. The caller has looked up the key, and has completed the insertion with `defaults`.
  */
 function insert(
   ctx: CommandContext,
   { shape, firstItem }: Insertion,
+  defaults: FilterParameters,
   name: keyof typeof EVENT,
   reply: ReplyWriter,
 ): void {
   const { buf, starts, ends, count } = ctx.args;
-  if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
   const root = prepare(ctx, shape, count - firstItem, reply);
   if (root === 0) return;
   const filters = filtersOf(ctx.ks);
@@ -95,29 +112,56 @@ function insert(
   if (added === 0) return;
   ctx.ks.setStructure(ctx.db, ctx.entry, root, 0);
   ctx.signalModified(1, EVENT[name], added);
-  if (end < count) recordUpTo(ctx, name, end);
+  if (defaults !== RECORD_DEFAULTS) recordInsert(ctx, shape, firstItem, end);
+  else if (end < count) recordUpTo(ctx, name, end);
 }
 
 /** Records the command without the arguments from `end` on, because a replay takes every item. */
 function recordUpTo(ctx: CommandContext, name: string, end: number): void {
+  record(ctx, name.toUpperCase(), [], 2, end);
+}
+
+/** Records the items in arguments [firstItem, end) as a BF.INSERT that relies on no default. */
+function recordInsert(ctx: CommandContext, shape: NewFilter | null, firstItem: number, end: number): void {
+  const options =
+    shape === null
+      ? ['NOCREATE']
+      : ['CAPACITY', shape.capacity, 'ERROR', shape.errorRate, 'EXPANSION', shape.expansion];
+  record(ctx, 'BF.INSERT', [...options, 'ITEMS'], firstItem, end);
+}
+
+/** Records `name key words…`, followed by the arguments [first, end) of the running command. */
+function record(ctx: CommandContext, name: string, words: (string | number)[], first = 0, end = 0): void {
   const { buf, starts, ends } = ctx.args;
-  const effect = ctx.effect(1, end);
-  effect.argText(name.toUpperCase());
-  for (let arg = 1; arg < end; arg++) effect.arg(buf, starts[arg], ends[arg]);
+  const effect = ctx.effect(1, 2 + words.length + end - first);
+  effect.argText(name);
+  effect.arg(buf, starts[1], ends[1]);
+  for (const word of words) effect.argText(String(word));
+  for (let arg = first; arg < end; arg++) effect.arg(buf, starts[arg], ends[arg]);
+}
+
+function add(ctx: CommandContext, name: keyof typeof EVENT, reply: ReplyWriter): void {
+  if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
+  if (ctx.entry !== 0) return insert(ctx, INTO_EXISTING, RECORD_DEFAULTS, name, reply);
+  const defaults = defaultsOf(ctx);
+  const shape = shapeOf({}, defaults);
+  if (typeof shape === 'string') reply.error(shape);
+  else insert(ctx, { shape, firstItem: 2 }, defaults, name, reply);
 }
 
 export function bfAdd(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  insert(ctx, PLAIN, 'bf.add', reply);
+  add(ctx, 'bf.add', reply);
 }
 
 export function bfMadd(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  insert(ctx, PLAIN, 'bf.madd', reply);
+  add(ctx, 'bf.madd', reply);
 }
 
 export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const insertion = parseInsert(args);
+  const defaults = defaultsOf(ctx);
+  const insertion = parseInsert(args, defaults);
   if (typeof insertion === 'string') reply.error(insertion);
-  else insert(ctx, insertion, 'bf.insert', reply);
+  else if (typedWrite(ctx, 1, TYPE_BLOOM, reply)) insert(ctx, insertion, defaults, 'bf.insert', reply);
 }
 
 function replyHas(ctx: CommandContext, arg: number, reply: ReplyWriter): void {

@@ -1,9 +1,11 @@
 /** The settings of search. They have the names that Redis 8 gives them. */
 import type { NamesOf } from '../../config/setting.ts';
-import { choice, INT_MAX, integer, LONG_MAX } from '../../config/setting.ts';
+import { choice, INT_MAX, integer, LONG_MAX, text } from '../../config/setting.ts';
 
 /** The max of offset plus limit, of the k of KNN, and of the window of FT.HYBRID. */
 export const MAX_RESULTS = 1_000_000;
+/** The value of search-max-aggregate-results that means no limit. */
+export const UNLIMITED_ROWS = 2 ** 31;
 export const SCORERS = [
   ...(['BM25STD', 'BM25STD.NORM', 'BM25STD.TANH', 'BM25'] as const),
   ...(['TFIDF', 'TFIDF.DOCNORM', 'DISMAX', 'DOCSCORE', 'HAMMING'] as const),
@@ -17,15 +19,18 @@ export const SEARCH_SETTINGS = [
     0,
     LONG_MAX,
     'Milliseconds of work after which a query without TIMEOUT gets an error. 0 = no limit.',
-    { implemented: true },
+    { moduleArgument: 'TIMEOUT', implemented: true },
   ),
-  integer('search-default-dialect', 1, 1, 2, 'The dialect of a query without DIALECT.', { implemented: true }),
+  integer('search-default-dialect', 1, 1, 2, 'The dialect of a query without DIALECT.', {
+    moduleArgument: 'DEFAULT_DIALECT',
+    implemented: true,
+  }),
   choice(
     'search-default-scorer',
     SCORERS,
     'BM25STD',
     'The scorer of a query without SCORER. Redis 8 has BM25STD, Redis Stack had TFIDF.',
-    { implemented: true },
+    { moduleArgument: 'DEFAULT_SCORER', implemented: true },
   ),
   integer(
     'search-max-search-results',
@@ -33,9 +38,18 @@ export const SEARCH_SETTINGS = [
     0,
     LONG_MAX,
     'Maximum of offset plus count in the LIMIT of FT.SEARCH. More than a million counts as a million.',
-    { implemented: true, clamp: [0, MAX_RESULTS] },
+    { moduleArgument: 'MAXSEARCHRESULTS', implemented: true, clamp: [0, MAX_RESULTS] },
+  ),
+  integer(
+    'search-max-aggregate-results',
+    UNLIMITED_ROWS,
+    0,
+    LONG_MAX,
+    'Maximum count in a LIMIT of FT.AGGREGATE and FT.HYBRID. The default means no limit.',
+    { moduleArgument: 'MAXAGGREGATERESULTS', implemented: true, clamp: [0, UNLIMITED_ROWS] },
   ),
   integer('search-min-prefix', 2, 1, INT_MAX, 'A prefix, suffix or infix with fewer bytes finds nothing.', {
+    moduleArgument: 'MINPREFIX',
     implemented: true,
   }),
   integer(
@@ -44,8 +58,60 @@ export const SEARCH_SETTINGS = [
     1,
     LONG_MAX,
     'Milliseconds after which a cursor that nobody reads is deleted. MAXIDLE can only choose less.',
-    { implemented: true, clamp: [1, INT_MAX] },
+    { moduleArgument: 'CURSOR_MAX_IDLE', implemented: true, clamp: [1, INT_MAX] },
   ),
+  // These settings change replies or set limits in Redis. Skein accepts only their defaults.
+  choice('search-on-timeout', ['return', 'fail'], 'fail', 'Whether a query that times out returns partial results.', {
+    moduleArgument: 'ON_TIMEOUT',
+    missingFeature: 'partial search results',
+  }),
+  choice('search-on-oom', ['return', 'fail', 'ignore'], 'fail', 'What a query does when memory runs out.', {
+    moduleArgument: 'ON_OOM',
+    missingFeature: 'partial search results',
+  }),
+  integer(
+    'search-max-prefix-expansions',
+    200,
+    1,
+    LONG_MAX,
+    'Terms that a prefix matches in Redis. Skein matches all.',
+    {
+      moduleArgument: 'MAXPREFIXEXPANSIONS',
+      missingFeature: 'limit on prefix expansions',
+    },
+  ),
+  integer('search-max-expansions', 200, 1, LONG_MAX, 'The older name of search-max-prefix-expansions.', {
+    moduleArgument: 'MAXEXPANSIONS',
+    missingFeature: 'limit on prefix expansions',
+  }),
+  integer('search-index-cursor-limit', 128, 0, LONG_MAX, 'Cursors per index in Redis. Skein allows 512 per server.', {
+    moduleArgument: 'INDEX_CURSOR_LIMIT',
+    missingFeature: 'cursor limit per index',
+  }),
+  integer('search-min-stem-len', 4, 2, LONG_MAX, 'Shorter words are not stemmed.', {
+    moduleArgument: 'MINSTEMLEN',
+    missingFeature: 'configurable minimum length for stemming',
+  }),
+  integer('search-min-phonetic-term-len', 3, 1, LONG_MAX, 'Shorter words are not matched phonetically.', {
+    moduleArgument: 'MIN_PHONETIC_TERM_LEN',
+    missingFeature: 'configurable minimum length for phonetic matching',
+  }),
+  integer('search-multi-text-slop', 100, 0, LONG_MAX, 'Distance in words between the texts of a JSON array.', {
+    moduleArgument: 'MULTI_TEXT_SLOP',
+    missingFeature: 'configurable distance between array elements',
+  }),
+  integer('search-bm25std-tanh-factor', 4, 1, 10_000, 'The factor of a query without BM25STD_TANH_FACTOR.', {
+    moduleArgument: 'BM25STD_TANH_FACTOR',
+    missingFeature: 'configurable default for BM25STD_TANH_FACTOR',
+  }),
+  text('search-ext-load', '', 'A native library with scorers or query expanders.', {
+    moduleArgument: 'EXTLOAD',
+    missingFeature: 'search extensions',
+  }),
+  text('search-friso-ini', '', 'Configuration file of the Chinese tokenizer.', {
+    moduleArgument: 'FRISOINI',
+    missingFeature: 'Chinese dictionaries',
+  }),
 ] as const;
 
 declare module '../../config/settings-table.ts' {

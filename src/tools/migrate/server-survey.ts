@@ -22,8 +22,15 @@ const COMPARED_SETTINGS = [
 ];
 /** Only Skein has these. */
 const OWN_SETTINGS = ['durability-rule', 'memory-rule', 'history-rule'];
-/** These change the answers to queries. A server without search lacks them. */
-const SEARCH_SETTINGS = ['search-default-dialect', 'search-default-scorer', 'search-min-prefix'];
+/** These change the answers to queries. A server without the module lacks them. */
+const MODULE_SETTINGS = [
+  'search-default-dialect',
+  'search-default-scorer',
+  'search-min-prefix',
+  'bf-error-rate',
+  'bf-initial-size',
+  'bf-expansion-factor',
+];
 const NOTABLE_SKEW_MS = 1000;
 
 /** Returns a line such as `Redis 8.8.0 at 10.0.0.1:6379, 17 keys, 1.20M of memory`. */
@@ -205,7 +212,7 @@ async function settingNotes(source: Peer, target: Peer): Promise<string[]> {
     const [from, to] = await Promise.all([source, target].map(async (peer) => (await peer.setting(name)) ?? ''));
     if (from !== to) notes.push(difference(name, from, to));
   }
-  for (const name of SEARCH_SETTINGS) {
+  for (const name of MODULE_SETTINGS) {
     const [from, to] = await Promise.all([source.setting(name), target.setting(name)]);
     if (from !== null && to !== null && from !== to) notes.push(difference(name, from, to));
   }

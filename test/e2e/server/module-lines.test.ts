@@ -13,7 +13,7 @@ const LINES = [
   ...['redisbloom', 'redisearch', 'redistimeseries', 'rejson'].map(
     (name) => `loadmodule /usr/local/lib/redis/modules//${name}.so`,
   ),
-  'loadmodule /opt/redis-stack/lib/redisearch.so MAXSEARCHRESULTS 10000',
+  'loadmodule /opt/redis-stack/lib/redisearch.so MAXSEARCHRESULTS 10000 MAXAGGREGATERESULTS 10000 NOGC',
   'search-timeout 500',
   'search-workers 4',
   'bf-error-rate 0.001',
@@ -27,8 +27,8 @@ test('a file may have the modules of Redis with their settings and rules, and CO
   for (const part of [
     'loadmodule redisbloom.so (Skein lacks Cuckoo filters',
     'loadmodule redistimeseries.so (Skein lacks time series)',
-    'the arguments of loadmodule redisearch.so',
-    'search-workers, bf-error-rate, ts-compaction-policy',
+    'some arguments of loadmodule redisearch.so',
+    'search-workers, ts-compaction-policy',
   ])
     expect(warning).toContain(part);
   expect(warning).not.toContain('rejson');
@@ -39,6 +39,16 @@ test('a file may have the modules of Redis with their settings and rules, and CO
   const rewritten = readFileSync(join(server.directory, 'server.conf'), 'utf8');
   expect(rewritten.split('\n')).toEqual(expect.arrayContaining(LINES));
   expect(rewritten).toContain('-@cuckoo -@timeseries -cf.add +ts.get');
+});
+
+test('a Bloom filter keeps the sizes from the settings when the journal is replayed', async () => {
+  const options = { appendonly: 'yes', 'enable-debug-command': 'yes' };
+  const client = await (await servers.start({ command: SKEIN, options })).connect();
+  await client.must('CONFIG', 'SET', 'bf-initial-size', 5000);
+  await client.must('BF.ADD', 'f', 'a');
+  await client.must('CONFIG', 'SET', 'bf-initial-size', 7);
+  await client.must('DEBUG', 'LOADAOF');
+  expect(await client.must('BF.INFO', 'f', 'CAPACITY')).toEqual([5000]);
 });
 
 test('CONFIG SET accepts their settings with a warning', async () => {

@@ -340,3 +340,31 @@ describe('help for beginners', () => {
     expect(nearestWord(typed, names)).toBe(meant);
   });
 });
+
+describe('settings that change replies', () => {
+  test.each([
+    ['loadmodule /redisbloom.so error_rate 0.001 INITIAL_SIZE 7', 'bf-error-rate', '0.001'],
+    ['bf-initial-size 9\nloadmodule /redisbloom.so INITIAL_SIZE 7', 'bf-initial-size', '9'],
+    ['bf.bloom-capacity 9', 'bf-initial-size', '9'],
+    ['loadmodule /redisearch.so NOGC MAXSEARCHRESULTS 50', 'search-max-search-results', '50'],
+    ['loadmodule /redisearch.so MAXSEARCHRESULTS -1', 'search-max-search-results', '1000000'],
+    ['search-min-stem-len 4', 'search-min-stem-len', '4'],
+    ['locale-collate C', 'locale-collate', 'C'],
+  ])('%j sets %s', (text, name, value) => {
+    expect(shown(['/a'], { '/a': text }, name)).toBe(value);
+  });
+
+  test.each([
+    'locale-collate de_DE.UTF-8',
+    'lua-enable-deprecated-api yes',
+    'cluster-blacklist-ttl 600',
+    'search-on-timeout return',
+    'search-min-stem-len 2',
+    'search-max-prefix-expansions 10',
+    'json.max-document-size 1mb',
+    'bf.bloom-memory-usage-limit 1mb',
+    'loadmodule /redisearch.so EXTLOAD /scorer.so',
+  ])('%s is refused', (text) => {
+    expect(refusal(['/a'], { '/a': text })).toContain('this version has no');
+  });
+});

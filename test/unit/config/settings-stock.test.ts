@@ -13,8 +13,10 @@ import { loadSettings, SettingsError } from '../../../src/config/settings-parser
 import { PEER_SETTINGS } from '../../../src/config/settings-peers.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import { SETTINGS, settingByName, settingNames } from '../../../src/config/settings-table.ts';
+import { BLOOM_SETTINGS } from '../../../src/features/bloom/bloom-settings.ts';
 import { CLUSTER_PORTS_SETTINGS } from '../../../src/features/cluster/cluster-settings.ts';
 import { HTTP_SETTINGS } from '../../../src/features/http/http-settings.ts';
+import { JSON_SETTINGS } from '../../../src/features/json/json-settings.ts';
 import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
 import { SEARCH_SETTINGS } from '../../../src/features/search/search-settings.ts';
@@ -52,9 +54,11 @@ const OWN: string[] = [
   ...OWN_REPLICATION_SETTINGS,
   ...CLUSTER_PORTS_SETTINGS,
   ...HTTP_SETTINGS,
+  ...BLOOM_SETTINGS,
+  ...JSON_SETTINGS,
   ...SEARCH_SETTINGS,
   ...RAFT_SETTINGS,
-].map((row) => row.name);
+].flatMap(({ name, alias }) => (alias === undefined ? [name] : [name, alias]));
 /** Skein defragments by default, and earlier than Redis would. */
 const OTHER_DEFAULTS = ['activedefrag', 'active-defrag-ignore-bytes', 'active-defrag-threshold-upper'];
 /** Redis 7.2 renamed these settings. Redis 7.0 knows them only by their aliases. */

@@ -65,6 +65,8 @@ export class AggregateRequest {
       else if (words.takes('WITHCURSOR')) this.cursor = readCursor(words, options.maxIdleMs);
       else if (!options.take(words)) this.addStep(readStep(words));
     }
+    if (this.steps.some((step) => step.kind === 'LIMIT' && step.count > options.maxRows))
+      throw new SearchError(`LIMIT exceeds maximum of ${options.maxRows}`);
   }
 
   private readLoad(words: Words): void {

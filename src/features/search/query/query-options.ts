@@ -2,7 +2,7 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { type Language, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
-import { SCORERS } from '../search-settings.ts';
+import { SCORERS, UNLIMITED_ROWS } from '../search-settings.ts';
 import type { Words } from '../words.ts';
 import type { Scoring } from './syntax.ts';
 
@@ -22,6 +22,8 @@ export class QueryOptions {
   /** A prefix, suffix or infix with fewer bytes finds nothing. */
   readonly minAffixBytes: number;
   readonly maxIdleMs: number;
+  /** The maximum count in a LIMIT of an aggregation. */
+  readonly maxRows: number;
   readonly params = new Map<string, string>();
   inKeys: readonly string[] | null = null;
   inFields: readonly string[] | null = null;
@@ -29,6 +31,8 @@ export class QueryOptions {
   readonly filters: (readonly [name: string, items: readonly string[]])[] = [];
 
   constructor(settings: SettingsStore) {
+    const maxRows = settings.number('search-max-aggregate-results');
+    this.maxRows = maxRows === UNLIMITED_ROWS ? Number.POSITIVE_INFINITY : maxRows;
     this.dialect = settings.number('search-default-dialect');
     this.timeoutMs = settings.number('search-timeout');
     this.scoring = { name: SCORERS[settings.number('search-default-scorer')], tanhFactor: DEFAULT_TANH_FACTOR };

@@ -104,6 +104,42 @@ describe('the commands', () => {
   });
 });
 
+describe('the settings', () => {
+  test.each([
+    ['bf-error-rate 0.01', 'BF.ADD f a', '0.01 100'],
+    ['bf-error-rate 0.000001', 'BF.ADD f a', '0.000001 100'],
+    ['bf-error-rate 1e-9', 'BF.INSERT f CAPACITY 7 ITEMS a', '1e-9 7'],
+    ['bf-error-rate 0.9', 'BF.ADD f a', '0.25 100'],
+    ['bf-initial-size 5000', 'BF.MADD f a b', '0.01 5000'],
+    ['bf-initial-size 5000', "EVAL redis.call('BF.ADD','f','a') 1 f", '0.01 5000'],
+    ['bf-initial-size 2 bf-expansion-factor 0', 'BF.MADD f a b c', '0.01 2 NONSCALING'],
+    ['bf-expansion-factor 5', 'BF.RESERVE f 0.001 2', '0.001 2 EXPANSION 5'],
+    ['bf-expansion-factor 5', 'BF.RESERVE f 0.001 2 NONSCALING', '0.001 2 NONSCALING'],
+  ])('with %s, %s creates a filter of %s, also in a replay with other settings', (settings, command, sizes) => {
+    const server = new BloomServer();
+    server.call(`BF.RESERVE expected ${sizes}`);
+    expect(server.call(`CONFIG SET ${settings}`)).toBe('OK');
+    server.call(command);
+    for (const key of ['f', 'expected']) server.call(`BF.INSERT ${key} NOCREATE ITEMS a b c`);
+    expect(server.dump('f')).toEqual(server.dump('expected'));
+    const replay = new BloomServer({
+      replays: true,
+      settings: { 'bf-error-rate': '0.1', 'bf-initial-size': '3', 'bf-expansion-factor': '9' },
+    });
+    for (const effect of server.effects()) replay.call(effect.replace('0 0 ', ''));
+    expect(replay.dump('f')).toEqual(server.dump('f'));
+  });
+
+  test('values that give no valid filter are refused', () => {
+    const server = new BloomServer();
+    for (const rate of ['0', '1', 'x', '1e-30']) expect(server.call('CONFIG SET bf-error-rate', rate)).toMatch(/^-ERR/);
+    expect(server.call('CONFIG SET bf-initial-size 1000000000')).toContain('capacity is too large');
+    expect(server.call('CONFIG GET bf-*')).toEqual(
+      'bf-error-rate 0.01 bf-initial-size 100 bf-expansion-factor 2'.split(' '),
+    );
+  });
+});
+
 describe('the error rate', () => {
   const PROBES = 30_000;
   const BATCH = 5000;

@@ -42,6 +42,15 @@ test('many long searches in one row count as its work', () => {
   expect(run(16)).toMatch('too much work');
 });
 
+test('search-max-aggregate-results bounds the count of LIMIT', () => {
+  const server = serverWith(3);
+  server.line('CONFIG SET search-max-aggregate-results 2');
+  expect(server.line('FT.AGGREGATE i * LOAD 1 n LIMIT 0 2')).toHaveLength(3);
+  expect(server.line('FT.AGGREGATE i * LOAD 1 n LIMIT 0 3')).toBe('-LIMIT exceeds maximum of 2');
+  server.line('FT.CONFIG SET MAXAGGREGATERESULTS -1');
+  expect(server.line('FT.AGGREGATE i * LOAD 1 n LIMIT 0 3')).toHaveLength(4);
+});
+
 test('the timeout counts the work of the stages, but not the build of the index', () => {
   const server = serverWith(500);
   let readings = 0;

@@ -177,7 +177,7 @@ describe('settings', () => {
   test.each([
     ['FT.CONFIG SET TIMEOUT null', /couldn't be parsed/],
     ['FT.CONFIG SET DEFAULT_DIALECT 0', /between 1 and 2/],
-    ['FT.CONFIG SET ON_TIMEOUT RETURN', /can only be FAIL/],
+    ['FT.CONFIG SET ON_TIMEOUT RETURN', /no partial search results/],
     ['FT.CONFIG SET NOGC true', /Invalid option/],
     ['TS.ADD a 1 1', /unknown command 'TS.ADD': Skein has no time series/],
     ['ARMSET a 1 1', /unknown command 'ARMSET': Skein has no arrays/],

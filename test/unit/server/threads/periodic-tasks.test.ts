@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { systemClock } from '../../../../src/env/clock.ts';
+import type { Timer } from '../../../../src/env/host.ts';
 import { type PeriodicTask, runPeriodically } from '../../../../src/server/threads/periodic-tasks.ts';
 
 const NEVER = 1e9;
@@ -13,7 +14,7 @@ function simulate(intervals: Omit<PeriodicTask, 'run'>[], isIdle?: () => boolean
   const after = (ms: number, run: () => void) => {
     const timer = { dueMs: nowMs + ms, run };
     timers.add(timer);
-    return { close: () => timers.delete(timer), unref() {} };
+    return { close: () => timers.delete(timer), unref() {} } as unknown as Timer;
   };
   const uptimeMs = () => nowMs;
   const wake = runPeriodically({ clock: { ...systemClock, uptimeMs }, after }, tasks, uptimeMs, isIdle);

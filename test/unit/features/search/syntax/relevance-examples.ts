@@ -122,7 +122,7 @@ export const SETTINGS: Section = {
     ['FT.CONFIG GET *TIMEOUT', '(ON_TIMEOUT fail) (TIMEOUT 30000)', ''],
     ['FT.CONFIG SET DEFAULT_DIALECT 2 ; CONFIG GET search-default-dialect', 'search-default-dialect 2', ''],
     ['FT.CONFIG SET DEFAULT_DIALECT 3', /between 1 and 2/, ''],
-    ['FT.CONFIG SET ON_TIMEOUT RETURN', /can only be FAIL/, 'a query is complete or fails'],
+    ['FT.CONFIG SET ON_TIMEOUT RETURN', /no partial search results/, 'a query is complete or fails'],
     ['FT.CONFIG SET MAXEXPANSIONS 200', /Invalid option/, 'like each option that Skein lacks'],
     ['FT.CONFIG HELP TIMEOUT', /wrong number of arguments/, '`FT.CONFIG HELP` lists the subcommands'],
   ],
