@@ -39,7 +39,7 @@ const INNER = '-exports';
 const VERSION_CHECK = `{
   const [major, minor] = process.versions.node.split('.').map(Number);
   const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '. ' +
-    'In a clone of Skein, run your program with: npx node <file>. Elsewhere: npx node@26 <file>';
+    'In a clone of Skein, run your program with: npx node <file>';
   if (major < 22 || (major === 22 && minor < 12))
     throw Object.assign(new Error(message), { code: 'SKEIN_UNSUPPORTED_RUNTIME' });
 }
