@@ -92,10 +92,6 @@ export const SEARCH_SETTINGS = [
     moduleArgument: 'MINSTEMLEN',
     missingFeature: 'configurable minimum length for stemming',
   }),
-  integer('search-min-phonetic-term-len', 3, 1, LONG_MAX, 'Shorter words are not matched phonetically.', {
-    moduleArgument: 'MIN_PHONETIC_TERM_LEN',
-    missingFeature: 'configurable minimum length for phonetic matching',
-  }),
   integer('search-multi-text-slop', 100, 0, LONG_MAX, 'Distance in words between the texts of a JSON array.', {
     moduleArgument: 'MULTI_TEXT_SLOP',
     missingFeature: 'configurable distance between array elements',
