@@ -10,6 +10,10 @@ const MAX_DISTANCE = 8192;
 const MAX_LITERALS = 32;
 const MAX_MATCH = 264;
 const MAX_POSITION = 2 ** 30;
+const SAMPLE_BYTES = 1024;
+const SAMPLE_INTERVAL_BYTES = 16 * 1024;
+
+const sampleOutput = Buffer.alloc(SAMPLE_BYTES);
 
 /**
  * Positions count through all inputs, so those of earlier ones are recognized: clearing the table costs more than a
@@ -26,6 +30,17 @@ function takePositions(bytes: number): number {
   }
   nextPosition += bytes;
   return nextPosition - bytes;
+}
+
+/**
+ * Returns false for a long string of which no sample shrinks. Compressed, encrypted and base64 values are the slowest
+ * input for `lzfCompress` and gain nothing, so they would dominate the time of a snapshot.
+ */
+export function isWorthCompressing(from: Buffer, start: number, end: number): boolean {
+  if (end - start < SAMPLE_INTERVAL_BYTES) return true;
+  for (let at = start; at + SAMPLE_BYTES <= end; at += SAMPLE_INTERVAL_BYTES)
+    if (lzfCompress(from, at, at + SAMPLE_BYTES, sampleOutput) > 0) return true;
+  return false;
 }
 
 /** Compresses from[start, end) into `to`; returns the bytes written, or 0 if they do not fit. */

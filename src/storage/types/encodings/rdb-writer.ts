@@ -9,7 +9,7 @@
 import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { Crc64 } from './crc64.ts';
-import { lzfCompress } from './lzf.ts';
+import { isWorthCompressing, lzfCompress } from './lzf.ts';
 
 const FIRST_BYTES = 4096;
 /** Compressing shorter strings saves too little. */
@@ -135,6 +135,7 @@ export class RdbWriter {
   }
 
   private packedString(bytes: Buffer, start: number, end: number): boolean {
+    if (!isWorthCompressing(bytes, start, end)) return false;
     const length = end - start;
     if (this.packed.length < length) this.packed = newBuffer(length + (length >> 2));
     const packedBytes = lzfCompress(bytes, start, end, this.packed.subarray(0, length - 4));

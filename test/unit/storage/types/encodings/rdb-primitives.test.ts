@@ -1,7 +1,8 @@
+import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Crc64 } from '../../../../../src/storage/types/encodings/crc64.ts';
-import { lzfCompress, lzfExpand } from '../../../../../src/storage/types/encodings/lzf.ts';
+import { isWorthCompressing, lzfCompress, lzfExpand } from '../../../../../src/storage/types/encodings/lzf.ts';
 
 function crcOf(bytes: Buffer): string {
   const crc = new Crc64();
@@ -113,4 +114,12 @@ describe('LZF', () => {
       }),
     );
   });
+});
+
+test('a long string is compressed only if a sample of it shrinks', () => {
+  const noise = createHash('shake128', { outputLength: 100_000 }).digest();
+  const isWorth = (bytes: Buffer): boolean => isWorthCompressing(bytes, 0, bytes.length);
+  expect([noise, Buffer.from(noise.toString('base64'))].map(isWorth)).toEqual([false, false]);
+  expect(isWorth(Buffer.concat([noise, Buffer.alloc(20_000, 'text'), noise]))).toBe(true);
+  expect(isWorth(noise.subarray(0, 10_000))).toBe(true);
 });
