@@ -27,7 +27,9 @@ export function hasDefaultRouting(testFile: string): boolean {
 }
 
 if (import.meta.main) {
-  // The other directories start no program, only embedded servers, or servers with one worker.
-  const files = globSync('test/{compat,deploy,e2e/!(attach|budgets|toolchains)}/*.test.ts', { cwd: PROJECT_DIRECTORY });
+  // The other directories start no program, only embedded servers, or servers with one worker or default settings.
+  const files = globSync('test/{compat,deploy,e2e/!(attach|budgets|life-cycle|toolchains)}/*.test.ts', {
+    cwd: PROJECT_DIRECTORY,
+  });
   console.log(files.filter(hasDefaultRouting).join('\n'));
 }
