@@ -21,8 +21,8 @@ export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
  * in a loop.
  */
 export interface Files {
-  /** The buffer size for sequential reads, in bytes. A reader grows its buffer for a longer record or value. */
-  readonly readAheadBytes: number;
+  /** Returns the buffer size for sequential reads. A reader grows its buffer for a longer record or value. */
+  readAheadBytes(): number;
   /**
    * Opens a file and returns its number. A new file gets `permissions` (default: `dataPermissions`), less the umask.
    */
@@ -56,7 +56,7 @@ export interface Files {
 }
 
 export const systemFiles: Files = {
-  readAheadBytes: 1024 * 1024,
+  readAheadBytes: () => 1024 * 1024,
   open(path, mode, permissions) {
     if (mode === OPEN.create) permissions ??= dataPermissions(path);
     return fs.openSync(path, mode === OPEN.read ? 'r' : mode === OPEN.update ? 'r+' : 'wx+', permissions);

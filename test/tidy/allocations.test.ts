@@ -10,7 +10,6 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/env/io-uring.ts': 3,
   'src/features/raft/raft-memory.ts': 1,
   'src/storage/keyspace/keyspace.ts': 1,
-  'workers/journal.ts': 1,
   // The code or the configuration decides the size.
   'src/engine/acl/selector.ts': 1,
   'src/engine/api/spec/name-table.ts': 2,
@@ -70,7 +69,6 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/server/net/unparsed-input.ts': 2,
   // Known gap: the server is loading, and cannot start without the memory.
   'src/server/persistence/loading/recorded-scripts.ts': 1,
-  'src/storage/files/replay.ts': 1,
   // Known gap: the work cannot be refused any more, so a check would only end the server sooner (docs/guide/memory.md).
   'native-free-shm/snapshots/undo-log.ts': 10,
   'src/engine/api/records/dialect-records.ts': 1,

@@ -27,7 +27,7 @@ export class ByteWindow {
     length = Math.min(length, this.size - offset, WINDOW_BYTES);
     if (offset < this.start || offset + length > this.end) {
       this.start = offset;
-      const bytes = Math.min(Math.max(length, this.files.readAheadBytes), WINDOW_BYTES, this.size - offset);
+      const bytes = Math.min(Math.max(length, this.files.readAheadBytes()), WINDOW_BYTES, this.size - offset);
       this.end = offset + readFully(this.files, this.fd, this.buf, bytes, offset);
     }
     return this.buf.subarray(offset - this.start, Math.min(offset - this.start + length, this.end - this.start));

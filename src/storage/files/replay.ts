@@ -2,6 +2,7 @@
  * Reads the records of journal files in order and passes them to a callback. Recovery must have checked and cut the
  * files: a record that cannot be parsed is a DamageError.
  */
+import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../env/files.ts';
 import { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
@@ -77,7 +78,7 @@ class FileReplay {
     this.path = path;
     this.size = end;
     this.base = this.reported = from;
-    this.buf = Buffer.alloc(Math.min(files.readAheadBytes, end));
+    this.buf = newBuffer(Math.min(files.readAheadBytes(), end));
     this.handler = handler;
     this.reader.maxBulkBytes = MAX_BULK_BYTES;
   }
@@ -112,8 +113,8 @@ class FileReplay {
     this.base += at;
     if (this.base === this.size) return false;
     if (this.base + needed > this.size) throw new TornRecordError(this.path, this.base, 'the last record is cut short');
-    const capacity = needed + this.files.readAheadBytes;
-    const target = needed > this.buf.length ? Buffer.alloc(capacity) : this.buf;
+    const capacity = needed + this.files.readAheadBytes();
+    const target = needed > this.buf.length ? newBuffer(capacity) : this.buf;
     this.buf.copy(target, 0, at, this.filled);
     this.buf = target;
     const want = Math.min(capacity, target.length, this.size - this.base) - left;

@@ -158,7 +158,7 @@ async function moveByFullSync(master: ServerProcess): Promise<ServerProcess> {
   return verifiedStage('clean stop and restart of the promoted replica', async () => {
     replica.signal('SIGTERM');
     expect((await replica.exit(STAGE_MS)).code).toBe(0);
-    return restart(replica);
+    return start({}, replica.directory);
   });
 }
 

@@ -1,5 +1,6 @@
 /** Checks the end mark and the checksum of an RDB file, without parsing it. */
 
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { DamageError } from '../damage.ts';
@@ -16,9 +17,8 @@ export function* checkRdbFile(files: Files, path: string): Generator<void, void,
   const fd = files.open(path, OPEN.read);
   try {
     const size = files.size(fd);
-    const buf = Buffer.alloc(Math.max(files.readAheadBytes, SIGNATURE_BYTES));
-    readFully(files, fd, buf, Math.min(SIGNATURE_BYTES, size), 0);
-    const signature = rdbSignature(buf);
+    const buf = newBuffer(Math.max(files.readAheadBytes(), SIGNATURE_BYTES));
+    const signature = rdbSignature(buf.subarray(0, readFully(files, fd, buf, SIGNATURE_BYTES, 0)));
     const tail = signature !== null && signature.version >= CHECKSUM_SINCE ? CHECKSUM_BYTES : 0;
     if (signature === null || size < SIGNATURE_BYTES + 1 + tail)
       throw new DamageError(path, 0, 'it is not a complete RDB file');

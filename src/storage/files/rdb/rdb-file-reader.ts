@@ -14,7 +14,7 @@ export class RdbFileReader extends RdbInput {
 
   /** Opens the file and reads its signature. Throws DamageError and system errors. */
   constructor(files: Files, path: string, share: SumShare = WHOLE) {
-    super(path, newBuffer(files.readAheadBytes), share);
+    super(path, newBuffer(files.readAheadBytes()), share);
     this.files = files;
     this.fd = files.open(path, OPEN.read);
     try {
@@ -38,7 +38,7 @@ export class RdbFileReader extends RdbInput {
     if (this.pos + bytes <= this.end) return;
     if (this.offset + bytes > this.size) throw this.damage('unexpected end');
     const isKept = this.beforeMove?.() ?? false;
-    const { readAheadBytes } = this.files;
+    const readAheadBytes = this.files.readAheadBytes();
     const capacity = (bytes > readAheadBytes ? bytes : 0) + readAheadBytes;
     this.moveTo(!isKept && bytes <= this.buf.length ? this.buf : newBuffer(capacity));
     const { buf, end, offset } = this;

@@ -50,7 +50,7 @@ function systemError(code: string): Error {
 }
 
 export class ReorderingFiles implements Files {
-  readonly readAheadBytes = 4096;
+  readonly readAheadBytes = () => 4096;
   /** The number of modifying calls that may still succeed. Below 0 the process counts as dead, and the calls throw. */
   callsLeft = Number.POSITIVE_INFINITY;
   /** Writes fail with ENOSPC after this many more sectors. */

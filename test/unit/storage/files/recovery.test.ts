@@ -39,7 +39,7 @@ test.each([1, 2, 3, 5, 13, 257])('journals are scanned and replayed through buff
     if (i % 4 === 3) for (const journal of world.journals) journal.drain();
   }
   const files = world.files.clone();
-  files.readAheadBytes = bytes;
+  files.readAheadBytes = () => bytes;
   expect(new JournalWorld(files, 2).replayed).toEqual(expected);
 });
 

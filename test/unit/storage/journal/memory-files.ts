@@ -28,7 +28,7 @@ export class MemoryFiles implements Files {
   failSyncs = 0;
   /** The max number of bytes per write. */
   shortWrites = Number.POSITIVE_INFINITY;
-  readAheadBytes = 1024 * 1024;
+  readAheadBytes = () => 1024 * 1024;
   syncs = 0;
   writes = 0;
   /** Called before each sync with the path. */

@@ -28,7 +28,7 @@ test.each([false, true])('reads values that are longer than its buffer; old byte
 
 test('skips a long value without growing its buffer', () => {
   const files = filesWith(Buffer.from(`REDIS0010${'x'.repeat(1000)}yz`));
-  files.readAheadBytes = 16;
+  files.readAheadBytes = () => 16;
   const reader = new RdbFileReader(files, SAVED);
   reader.skip(1000);
   expect([String.fromCharCode(reader.byte()), reader.buf.length]).toEqual(['y', 16]);

@@ -44,7 +44,7 @@ export function expectSameThroughSmallBuffers(snapshot: Buffer, sizes = BUFFER_S
   const survey = () => runToEnd(surveyRdb(files, SAVED, validateValue));
   const [state, surveyed] = [fromFile(), survey()];
   for (const bytes of sizes) {
-    files.readAheadBytes = bytes;
+    files.readAheadBytes = () => bytes;
     const fromPipe = stateAfter(() => loadFromPipe(target, snapshot, bytes));
     expect(fromPipe, `a pipe with chunks of ${bytes} bytes`).toEqual(state);
     expect(fromFile(), `a file with a buffer of ${bytes} bytes`).toEqual(state);
