@@ -190,7 +190,7 @@ async function sendRaftSnapshot(first: ServerProcess): Promise<void> {
     // A follower would forward the searches to the leader.
     const leads = async () => (await ask(follower, 'CLUSTER', 'FAILOVER')) === 'OK';
     await waitUntil('the second member leads', leads, STAGE_MS, POLL_MS);
-    console.log(follower.log());
+    expect(follower.log()).toContain("installed the leader's snapshot");
     return follower;
   });
 }
