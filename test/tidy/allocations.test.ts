@@ -92,6 +92,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/node/thread-disk.ts': 1,
   'src/features/raft/store/log-scan.ts': 1,
   'src/features/raft/store/segment-log.ts': 1,
+  'src/features/search/index/index-part.ts': 1,
   'src/features/search/index/term-counts.ts': 3,
   'src/storage/types/streams/pending-by-time.ts': 2,
   'src/storage/types/streams/stream-id-list.ts': 1,

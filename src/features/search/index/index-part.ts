@@ -9,11 +9,12 @@
  * Invariant 2: `reindex`, with the draft that it may open, makes the part agree with the present value of a key, and
  *              may be repeated. Without memory it removes the document and marks the part as incomplete.
  */
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { type Budget, BudgetError } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { NUMBER_BYTES } from '../../vectors/distances.ts';
@@ -200,16 +201,19 @@ export class IndexPart {
     const doc = this.get(PART.lastFailed) && this.slotAt(this.get(PART.lastFailed) - 1);
     const entry = doc !== 0 && docs.lengthOf(doc) === FAILED ? this.entryOf(doc) : 0;
     if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return null;
-    const contents = this.tools.budget.apart((budget) => this.read(new KeyReader(ks, entry, nowMs, budget)));
+    const contents = this.tools.budget.apart(
+      (budget) => this.read(new KeyReader(ks, entry, nowMs, budget)) ?? ERR.NO_BUFFER,
+    );
     return typeof contents === 'string' ? { key: docs.keyText(doc), error: contents } : null;
   }
 
-  /** Returns the contents of a key, or why it cannot be indexed. */
-  private read(reader: KeyReader): Contents | string {
+  /** Returns the contents of a key, or why it cannot be indexed. Returns null if the system refuses a buffer. */
+  private read(reader: KeyReader): Contents | string | null {
     try {
       return new Contents(this.index, reader);
     } catch (error) {
       if (isBadValue(error) || error instanceof BudgetError) return error.message;
+      if (isAllocationFailure(error)) return null;
       throw error;
     }
   }
@@ -263,7 +267,7 @@ export class IndexPart {
   reindex(key: Key, nowMs: number): void {
     const old = this.find(key);
     const version = this.versionOf(key, nowMs);
-    if (!(this.isLong(old, version.contents) && this.openDraft(key, old))) this.apply(key, version);
+    if (version === null || !(this.isLong(old, version.contents) && this.openDraft(key, old))) this.apply(key, version);
   }
 
   /**
@@ -276,6 +280,7 @@ export class IndexPart {
     const old = this.slotAt(draft.number);
     const key = this.copyOfKey(old);
     const version = this.versionOf(key, nowMs);
+    if (version === null) return this.giveUp(key);
     const { contents } = version;
     // Other documents are read between the steps.
     for (const [field, vector] of contents.vectors) contents.vectors.set(field, vector.slice());
@@ -324,12 +329,14 @@ export class IndexPart {
     if (this.draft.number === this.tools.docs.numberOf(doc)) this.draft.clean(doc, Number.POSITIVE_INFINITY);
   }
 
+  /** Does not ask the system for room: the step may have changed the index, so a refusal would end the process. */
   private copyOfKey(doc: number): Key {
     const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
-    return { hash, buf: copyOf(buf, start, end), start: 0, end: end - start };
+    return { hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start };
   }
 
-  private versionOf(key: Key, nowMs: number): Version {
+  /** Returns null if there is no memory to read the key. */
+  private versionOf(key: Key, nowMs: number): Version | null {
     const { ks } = this.tools;
     const entry = ks.find(0, key.hash, key.buf, key.start, key.end);
     if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(this.index)) return GONE;
@@ -338,6 +345,7 @@ export class IndexPart {
       const expiry = reader.nextExpiry();
       if (expiry === 0) return GONE;
       const contents = this.read(reader);
+      if (contents === null) return null;
       if (typeof contents === 'string') return { contents: UNFIT, expiry };
       contents.addDigest(key.hash);
       // This stands for the splitting that follows. That of a long text has steps of its own, or at least ends this
@@ -347,9 +355,9 @@ export class IndexPart {
     });
   }
 
-  private apply(key: Key, version: Version): void {
+  private apply(key: Key, version: Version | null): void {
     if (version === GONE) this.remove(this.find(key));
-    else if (!this.put(key, this.find(key), version)) this.giveUp(key);
+    else if (version === null || !this.put(key, this.find(key), version)) this.giveUp(key);
   }
 
   /** Removes the document of a key for which there is no memory. */
