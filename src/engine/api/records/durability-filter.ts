@@ -211,7 +211,8 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   private recordKeyLater(ks: Keyspace, db: number, args: Args, arg: number): void {
-    const key = args.bytes(arg);
+    // The write has begun, so a refusal by `args.bytes` would end the process.
+    const key = Buffer.from(args.buf.subarray(args.starts[arg], args.ends[arg]));
     if (!this.late.some((one) => one.db === db && one.key.equals(key))) this.late.push({ ks, db, key });
   }
 
