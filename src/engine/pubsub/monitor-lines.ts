@@ -33,6 +33,7 @@ let isOverrun = false;
 /**
  * Appends the line for a command, unless it is too long for the log. `origin` is the address of the client, or 'lua'.
  * In a burst the monitors are closed instead, so that their lines do not overwrite the records of other clients.
+ * They are also closed if the system has no memory for the line.
  */
 export function appendMonitorLine(
   log: EventLog,
@@ -52,8 +53,9 @@ export function appendMonitorLine(
   for (let arg = 0; arg < args.count; arg++) {
     if (!isSecret(arg) && args.length(arg) > log.maxBytes) return;
     bytes += ' ""'.length + (isSecret(arg) ? REDACTED.length : shownBytes(args, arg));
-    if (bytes > log.maxBytes || !hasRoomForBuffers(bytes)) return;
+    if (bytes > log.maxBytes) return;
   }
+  if (!hasRoomForBuffers(bytes)) return void log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
   const line = Buffer.allocUnsafe(bytes);
   let offset = line.write(head, 'latin1');
   for (let arg = 0; arg < args.count; arg++) {
