@@ -88,6 +88,60 @@ describeWith(['prlimit'], 'without memory', () => {
     expect(replies.at(-1)).toEqual(errorLike(/^EXECABORT/));
     expect(await client.must('STRLEN', 'long')).toBe(100 * MIB + 1);
   });
+
+  test('an index whose path cannot copy a long string is incomplete until memory returns', async () => {
+    const { server, client } = await start();
+    await client.must('JSON.SET', 'j', '$', JSON.stringify([{ s: 'a'.repeat(9 * MIB), n: 0 }]));
+    await client.must('FT.CREATE', 'i', 'ON', 'JSON', 'SCHEMA', '$[?(@.s=~"a")].n', 'AS', 'n', 'NUMERIC');
+    const search = () => client.call('FT.SEARCH', 'i', '@n:[1 1]', 'NOCONTENT');
+    expect(await search()).toEqual([0]);
+    allowMore(server, ROOM_BYTES);
+    await client.must('JSON.NUMINCRBY', 'j', '$[0].n', 1);
+    expect(await search()).toEqual(errorLike(/^OOM the index is incomplete/));
+    allowMore(server, Infinity);
+    expect(await search()).toEqual([1, 'j']);
+  });
+
+  test('an index drops an expired key with a long name', async () => {
+    const { server, client } = await start();
+    const key = 'k'.repeat(9 * MIB);
+    const count: Command = ['FT.SEARCH', 'i', '*', 'LIMIT', 0, 0];
+    await client.must('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
+    await client.must('FT.CREATE', 'i', 'SCHEMA', 'n', 'NUMERIC');
+    // Time stands still in a transaction, so the key is indexed before it expires.
+    await client.pipeline([['MULTI'], ['HSET', key, 'n', 1], ['PEXPIRE', key, 1], count, ['EXEC']]);
+    allowMore(server, ROOM_BYTES);
+    expect(await client.call(...count)).toEqual([0]);
+  });
+
+  const long = `{a}${'k'.repeat(9 * MIB)}`;
+
+  test.each<[string, Command]>([
+    ['a query for a long tag', ['FT.SEARCH', 'i', '@t:{$p}', 'PARAMS', 2, 'p', long, 'DIALECT', 2]],
+    ['a move from an unjournaled key to a long key', ['SMOVE', 'cache{a}', long, 'x']],
+  ])('the server survives %s after a change', async (_, command) => {
+    const { server, client } = await start({ appendonly: 'yes' });
+    await client.must('CONFIG', 'SET', 'durability-rule', 'cache* none');
+    await client.must('FT.CREATE', 'i', 'SCHEMA', 't', 'TAG');
+    // The deleted value leaves free memory in the shard.
+    await client.must('SETRANGE', 'cache{a}', 40 * MIB, 'x');
+    await client.must('DEL', 'cache{a}');
+    await client.must('SADD', 'cache{a}', 'x');
+    await client.must('FT.SEARCH', 'i', '*');
+    await client.pipeline([['MULTI'], ...[...'abcdef'].map((key) => ['HSET', key, 't', 'x']), command]);
+    allowMore(server, ROOM_BYTES);
+    await client.call('EXEC');
+    expect(await client.must('HGET', 'a', 't')).toBe('x');
+  });
+
+  test('a monitor is closed if it would miss a line', async () => {
+    const { server, client } = await start();
+    await (await server.connect()).must('MONITOR');
+    allowMore(server, ROOM_BYTES);
+    // The line shows each zero byte as four characters.
+    await client.must('EXISTS', Buffer.alloc(2 * MIB));
+    await waitUntil('the close', async () => !String(await client.must('CLIENT', 'LIST')).includes('cmd=monitor'));
+  });
 });
 
 test('REPLICAOF refuses a host that does not fit into the settings', async () => {
