@@ -158,7 +158,7 @@ async function moveByFullSync(master: ServerProcess): Promise<ServerProcess> {
   return verifiedStage('clean stop and restart of the promoted replica', async () => {
     replica.signal('SIGTERM');
     expect((await replica.exit(STAGE_MS)).code).toBe(0);
-    return restart(replica);
+    return start({}, replica.directory);
   });
 }
 
@@ -190,7 +190,7 @@ async function sendRaftSnapshot(first: ServerProcess): Promise<void> {
     // A follower would forward the searches to the leader.
     const leads = async () => (await ask(follower, 'CLUSTER', 'FAILOVER')) === 'OK';
     await waitUntil('the second member leads', leads, STAGE_MS, POLL_MS);
-    console.log(follower.log());
+    expect(follower.log()).toContain("installed the leader's snapshot");
     return follower;
   });
 }
