@@ -24,7 +24,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     clock: acceptor.host.clock,
   });
   const slowDisk = new SlowDiskReport({
-    waits: new DiskWaits(acceptor.memory.journal, acceptor.host.clock),
+    waits: new DiskWaits(acceptor.memory.journal),
     events: new LatencyEvents(acceptor.memory.latencyEvents),
     log,
     thresholdMs: () => settings.number('latency-monitor-threshold'),

@@ -152,7 +152,7 @@ class Rewrite {
     const location = dataSetLocation(settings);
     if (!isClaimed(access.process, location)) throw new DataSetError(ELSEWHERE);
     this.location = location;
-    this.waits = new DiskWaits(memory, deps.host.clock);
+    this.waits = new DiskWaits(memory);
     this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(location, shard));
   }
 

@@ -46,9 +46,8 @@ export class WorkerDurability implements Durability {
     this.awaitGroupCommit(positions, 'always');
   }
 
-  /** Has this worker woken when writes that a lagging journal has stopped can try again. */
-  awaitCatchUp(): void {
-    const nowMs = systemClock.monotonicMs();
+  /** Has this worker woken when writes that a lagging journal has stopped can try again. `nowMs` is monotonic. */
+  awaitCatchUp(nowMs: number): void {
     this.awaitGroupCommit([], this.journals.some((journal) => journal.syncLate(nowMs)) ? 'strict' : 'backlog');
   }
 

@@ -186,7 +186,8 @@ export class WorkerThread implements ConnectionThread, TurnListener {
         this.readClock();
         this.blocked.expire();
       }),
-      awaitJournal: (positions) => (positions ? durability.awaitDurable(positions) : durability.awaitCatchUp()),
+      awaitJournal: (positions) =>
+        positions ? durability.awaitDurable(positions) : durability.awaitCatchUp(monotonicMs()),
       awaitShardTime: () => this.maintenance.hurry(),
       fail: (error) => control.die(error),
       hidesUserData: () => hidesUserData(settings),

@@ -5,7 +5,7 @@
  * Durations are differences of a clock in whole ms. Most fast waits measure 0 and update no shared statistic; the few
  * that cross a tick measure 1, so totals are right on average.
  */
-import type { Clock } from '../../env/clock.ts';
+import { type Clock, systemClock } from '../../env/clock.ts';
 import { GLOBAL, type JournalMemory, JournalWords, POLICY } from './journal-memory.ts';
 
 /** The causes of waits. INFO and the metrics show these names; docs/guide/health.md explains them. */
@@ -49,7 +49,8 @@ export class DiskWaits {
   private readonly shards: JournalWords[];
   private readonly clock: Pick<Clock, 'monotonicMs'>;
 
-  constructor(memory: JournalMemory, clock: Pick<Clock, 'monotonicMs'>) {
+  /** All threads must use the same clock. An embedded server's clock does not qualify: the program can move it. */
+  constructor(memory: JournalMemory, clock: Pick<Clock, 'monotonicMs'> = systemClock) {
     this.i32 = new Int32Array(memory.control);
     this.i64 = new BigInt64Array(memory.control);
     this.shards = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
@@ -98,11 +99,13 @@ export class DiskWaits {
     });
   }
 
-  /** Returns the age in ms of the oldest unsynced record in shards with `everysec` or `always`, or 0. */
-  syncLagMs(): number {
+  /**
+   * Returns the age in ms of the oldest unsynced record in shards with `everysec` or `always`, or 0. `nowMs` is the
+   * server's monotonic time, with which the records are stamped.
+   */
+  syncLagMs(nowMs: number): number {
     // Only group commits maintain the ages, and a keeper runs none.
     if (this.feedsKeeper) return 0;
-    const nowMs = this.clock.monotonicMs();
     const synced = this.shards.filter(({ i32, policy }) => i32[policy] >= POLICY.everysec);
     return Math.max(0, ...synced.map((shard) => shard.unsyncedAgeMs(nowMs)));
   }
