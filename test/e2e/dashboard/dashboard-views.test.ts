@@ -40,7 +40,10 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     expect(await page.getByRole('region', { name: 'Shards' }).getByRole('row').count()).toBe(3);
     expect(Number(await figure(page, 'Shards').textContent())).toBeGreaterThanOrEqual(1);
     expect(await page.getByRole('region', { name: 'Busiest commands' }).textContent()).toContain('SET');
-    expect(await page.getByRole('region', { name: 'Persistence' }).textContent()).toContain('Journal on');
+    // On a busy machine the card can say "slow disk" for a while.
+    await waitUntil('the state of the journal', async () =>
+      /Journal on/.test((await page.getByRole('region', { name: 'Persistence' }).textContent()) ?? ''),
+    );
   });
 
   test('shows where the memory is, and when the container is full', async () => {
