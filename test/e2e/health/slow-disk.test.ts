@@ -80,3 +80,21 @@ test('a rewrite blocks neither new connections nor commands while fsync hangs', 
     await untilInfo(client, /aof_rewrite_in_progress:0.*aof_last_bgrewrite_status:ok/s);
   }
 });
+
+test.each(['SIGTERM', 'SIGKILL'] as const)('%s while a rewrite syncs its manifests loses nothing', async (signal) => {
+  const { server, client, disk } = await start({ shards: 2 });
+  disk.hang('sync');
+  const rewritten = Promise.allSettled([(await server.connect()).call('BGREWRITEAOF')]);
+  await untilInfo(client, /aof_rewrite_in_progress:1/);
+  await client.must('MSET', 'a', '1', 'b', '2');
+  expect(await client.call('BGSAVE')).toMatchObject({ message: expect.stringContaining('already in progress') });
+  server.signal(signal);
+  if (signal === 'SIGTERM') await expect.poll(() => server.log(), POLL).toContain('User requested shutdown');
+  disk.resume();
+  expect((await server.exit()).code).toBe(signal === 'SIGTERM' ? 0 : null);
+  await rewritten;
+  const again = await servers.add(await server.restart()).connect();
+  expect(await again.call('MGET', 'a', 'b')).toEqual(['1', '2']);
+  await again.must('BGREWRITEAOF');
+  await untilInfo(again, /aof_rewrites:1\r/);
+});
