@@ -12,7 +12,7 @@ import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';
 import { load, loadDeps, must, SAVED, stateOf } from '../stored-state.ts';
 import { filesWith } from './rdb-in-process.ts';
 
-export const BUFFER_SIZES = [1, 2, 3, 5, 8, 13, 37, 257];
+const BUFFER_SIZES = [1, 2, 3, 5, 8, 13, 37, 257];
 
 const target = new InProcess({ shards: 3, arenaBytes: 2 ** 26, settings: WITH_DEBUG });
 const validateValue = valueValidator();
