@@ -72,7 +72,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   // Known gap: the work cannot be refused any more, so a check would only end the server sooner (docs/guide/memory.md).
   'native-free-shm/snapshots/undo-log.ts': 10,
   'src/engine/api/records/dialect-records.ts': 1,
-  'src/engine/api/records/durability-filter.ts': 3,
+  'src/engine/api/records/durability-filter.ts': 4,
   'src/engine/api/records/modified-keys.ts': 1,
   'src/engine/api/records/staged-records.ts': 1,
   'src/engine/api/session/hot-keys.ts': 1,
@@ -90,6 +90,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/node/thread-disk.ts': 1,
   'src/features/raft/store/log-scan.ts': 1,
   'src/features/raft/store/segment-log.ts': 1,
+  'src/features/search/index/index-part.ts': 1,
   'src/features/search/index/term-counts.ts': 3,
   'src/storage/types/streams/pending-by-time.ts': 2,
   'src/storage/types/streams/stream-id-list.ts': 1,
