@@ -1,6 +1,6 @@
 /** Error replies that several families use, with the texts of Redis 7.2. The first word is the error code. */
 
-import { isAllocationFailure, isError } from '../../env/thrown.ts';
+import { isAllocationFailure, isError, stackOf } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
 import { CommandError } from './command-error.ts';
@@ -41,6 +41,12 @@ export function exceptionError(name: string, error: unknown): string {
   if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
   if (isAllocationFailure(error)) return ERR.NO_BUFFER;
   return `ERR internal error in ${name}: ${isError(error) ? error.message : String(error)}`;
+}
+
+/** Returns the log text for an exception in the command `name`. A refused allocation is no bug and gets no stack. */
+export function exceptionLogText(name: string, error: unknown): string {
+  if (isAllocationFailure(error)) return `Out of memory in ${name}: the system refused an allocation`;
+  return `Internal error in ${name}: ${stackOf(error)}`;
 }
 
 /** Returns the error for arguments that the arity of the subcommand allows, but its handler does not. */

@@ -4,22 +4,20 @@
  */
 
 import { ServerEndedError } from '../../env/host.ts';
-import { isError } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from '../api/command.ts';
-import { exceptionError } from '../api/errors.ts';
+import { exceptionError, exceptionLogText } from '../api/errors.ts';
 import type { Session } from '../api/session/session.ts';
 
 /**
- * Returns the error reply for an exception of a command that has changed no data, and logs it if it is a bug. `command`
- * is null for an unknown one. The end of an embedded server is thrown again.
+ * Returns the error reply for an exception of a command that has changed no data, and logs bugs and refused
+ * allocations. `command` is null for an unknown one. The end of an embedded server is thrown again.
  */
 export function reportFailure(session: Session, command: Command | null, error: unknown): string {
   if (error instanceof ServerEndedError) throw error;
   const name = command?.fullName ?? 'an unknown command';
-  if (!(error instanceof ArgumentTooLongError))
-    session.server.control.log(`Internal error in ${name}: ${isError(error) ? error.stack : error}`);
+  if (!(error instanceof ArgumentTooLongError)) session.server.control.log(exceptionLogText(name, error));
   return exceptionError(name, error);
 }
 

@@ -3,10 +3,9 @@
  * goes on.
  */
 
-import { exceptionError } from '../../engine/api/errors.ts';
+import { exceptionError, exceptionLogText } from '../../engine/api/errors.ts';
 import type { AcceptorRequest, Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { ServerEndedError } from '../../env/host.ts';
-import { isError } from '../../env/thrown.ts';
 import type { MessageHandlers } from '../threads/message-handlers.ts';
 import type { FromWorker } from '../threads/thread-messages.ts';
 
@@ -64,7 +63,7 @@ export function answeringFailures(
         await handle(request);
       } catch (error) {
         if (error instanceof ServerEndedError || deps.holdsLatch()) throw error;
-        deps.warn(`Internal error in ${kind}: ${isError(error) ? error.stack : error}`);
+        deps.warn(exceptionLogText(kind, error));
         const reply = `-${exceptionError(kind, error).replace(/[^ -~]/g, ' ')}\r\n`;
         for (let i = countReplies(request); i > 0; i--) deps.answer(request, reply);
       }

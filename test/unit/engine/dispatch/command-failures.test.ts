@@ -45,6 +45,16 @@ test('an exception in a keyless command becomes its reply: alone, in EXEC and in
   expect(send('GET', 'n')).toBe('$1\r\n3\r\n');
 });
 
+test('a refused allocation is logged as one line without a stack', () => {
+  const { worker, send, breakEcho } = connect();
+  const log = vi.spyOn(worker.server.control, 'log');
+  breakEcho(() => {
+    throw new RangeError('Array buffer allocation failed');
+  });
+  expect(send('ECHO', 'a')).toMatch(/^-OOM /);
+  expect(log.mock.calls).toEqual([['Out of memory in echo: the system refused an allocation']]);
+});
+
 test('an exception in the gate is an error, and aborts a transaction', () => {
   const { worker, client, send } = connect();
   worker.server.users.set('default', ['-del']);
