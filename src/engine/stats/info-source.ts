@@ -124,7 +124,7 @@ export interface InfoSource {
    * Returns the number of fsyncs by group commits, of the group commits that had any, or of those that took longer than
    * 2 s; or the time that all their fsyncs took.
    */
-  syncStatistic(name: 'syncs' | 'commits' | 'delayedSyncs' | 'syncMs'): number;
+  syncStatistic(name: 'syncs' | 'commits' | 'syncMs'): number;
   /**
    * Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses
    * reads, too.

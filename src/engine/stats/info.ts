@@ -260,7 +260,7 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('aof_current_size', saves[SAVE.baseBytes] + sum(journals, (journal) => journal.fileBytes()));
   fields.add('aof_pending_rewrite', saves[SAVE.rewriteScheduled]);
   fields.add('aof_pending_bio_fsync', journals.filter((journal) => journal.written() > journal.durable()).length);
-  fields.add('aof_delayed_fsync', source.syncStatistic('delayedSyncs'));
+  fields.add('aof_delayed_fsync', source.diskWaits.slowWaits('fsync'));
   fields.add('aof_fsync_lag_ms', source.diskWaits.syncLagMs(source.monotonicMs()));
   fields.add('aof_fsyncs', source.syncStatistic('syncs'));
   fields.add('aof_fsync_usec', Math.round(source.syncStatistic('syncMs') * 1000));

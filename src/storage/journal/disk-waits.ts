@@ -13,7 +13,7 @@ export const DISK_WAIT_CAUSES = ['write', 'backlog', 'fsync', 'always', 'strict'
 export type DiskWaitCause = (typeof DISK_WAIT_CAUSES)[number];
 
 /** A sync counts as slow from this duration on, even if no client waits. Redis warns at the same delay. */
-export const DELAYED_SYNC_MS = 2000;
+const DELAYED_SYNC_MS = 2000;
 /** A wait of clients counts as slow from this duration on. */
 const SLOW_WAIT_MS = 100;
 /** Slow waits belong to one burst until none has occurred for this long. */
@@ -91,12 +91,17 @@ export class DiskWaits {
       return {
         cause,
         totalMs: this.load(cause, FIELD.totalMs),
-        slowWaits: this.load(cause, FIELD.slowWaits),
+        slowWaits: this.slowWaits(cause),
         longestMs: this.load(cause, FIELD.longestMs),
         currentMs,
         isSlow: this.burstMs(cause) + runningMs >= SLOW_BURST_MS,
       };
     });
+  }
+
+  /** Returns the number of finished slow waits with this cause. */
+  slowWaits(cause: DiskWaitCause): number {
+    return this.load(cause, FIELD.slowWaits);
   }
 
   /**

@@ -29,7 +29,7 @@
 import type { Clock } from '../../env/clock.ts';
 import type { Files } from '../../env/files.ts';
 import { CommitLog } from './commit-log.ts';
-import { DELAYED_SYNC_MS, DiskWaits } from './disk-waits.ts';
+import { DiskWaits } from './disk-waits.ts';
 import { Journal } from './journal.ts';
 import { JournalControl } from './journal-control.ts';
 import { GLOBAL, JOURNAL_STATE, type JournalMemory, JournalWords, POLICY, SYNC_STATISTIC } from './journal-memory.ts';
@@ -244,7 +244,6 @@ export class GroupCommit {
     this.statistic(SYNC_STATISTIC.syncs, fds.length);
     this.statistic(SYNC_STATISTIC.commits, 1);
     this.statistic(SYNC_STATISTIC.syncMs, took);
-    if (took > DELAYED_SYNC_MS) this.statistic(SYNC_STATISTIC.delayedSyncs, 1);
     const at = GLOBAL.statistics;
     this.f64[at + SYNC_STATISTIC.lastSyncMs] = took;
     if (took > this.f64[at + SYNC_STATISTIC.longestSyncMs]) this.f64[at + SYNC_STATISTIC.longestSyncMs] = took;

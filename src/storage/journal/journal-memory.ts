@@ -102,9 +102,8 @@ export const SYNC_STATISTIC = {
   syncs: 1,
   lastSyncMs: 2,
   longestSyncMs: 3,
-  delayedSyncs: 4,
-  commits: 5,
-  syncMs: 6,
+  commits: 4,
+  syncMs: 5,
 } as const;
 
 /** Bits of GLOBAL.state. */

@@ -47,6 +47,8 @@ test('everysec keeps serving and warns; with aof-strict-everysec writes wait', a
   await client.must('CONFIG', 'SET', 'aof-strict-everysec', 'yes');
   await expectReportedWait(server, disk, 'strict', 'aof-write-pending-fsync');
   await untilInfo(client, /disk_wait_always:total_ms=0,.*aof_delayed_fsync:[1-9].*aof_fsync_lag_ms:0/s);
+  await client.must('CONFIG', 'RESETSTAT');
+  expect(await client.call('INFO', 'persistence')).toContain('aof_delayed_fsync:0');
 });
 
 test.each([

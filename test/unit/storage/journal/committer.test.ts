@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ERRNO, OPEN } from '../../../../src/env/files.ts';
 import { Committer, type JournalReport } from '../../../../src/storage/journal/committer.ts';
+import { DiskWaits } from '../../../../src/storage/journal/disk-waits.ts';
 import { Journal, MAX_UNSYNCED_MS, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import {
@@ -141,7 +142,7 @@ test('tick returns the time until the next tick, however long the last sync took
   append(0);
   nowMs += 700;
   expect(committer.tick()).toBe(0);
-  expect(control.statistic('delayedSyncs')).toBe(1);
+  expect(new DiskWaits(memory).slowWaits('fsync')).toBe(1);
   expect(control.statistic('longestSyncMs')).toBe(2500);
   expect(committer.tick()).toBe(1000);
 });
