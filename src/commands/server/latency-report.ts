@@ -60,6 +60,8 @@ const ADVICE: Record<LatencyEvent, string> = {
   'aof-rename':
     'Replacing the journal files in a rewrite takes long. Use a faster disk, or raise auto-aof-rewrite-min-size to rewrite less often.',
   'log-fsync': 'Writing and syncing the consensus log takes long, and commits wait for it. Use a faster disk.',
+  'admin-fsync':
+    'Syncing files for a save or a configuration change takes long. Use a faster disk, and BGSAVE instead of SAVE.',
   'active-defrag-cycle':
     'Defragmentation works for a millisecond at a time, so the machine probably gave this process too little time. Look for swapping, or lower active-defrag-cycle-max.',
 };

@@ -12,7 +12,7 @@ import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 export const LATENCY_EVENTS = [
   ...(['command', 'fast-command', 'command-unblocking'] as const),
   ...(['expire-cycle', 'eviction-cycle', 'aof-write', 'aof-fsync-always', 'active-defrag-cycle'] as const),
-  ...(['aof-write-pending-fsync', 'aof-rename', 'log-fsync'] as const),
+  ...(['aof-write-pending-fsync', 'aof-rename', 'log-fsync', 'admin-fsync'] as const),
 ] as const;
 export type LatencyEvent = (typeof LATENCY_EVENTS)[number];
 

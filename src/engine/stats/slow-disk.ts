@@ -16,6 +16,7 @@ export const DISK_WAIT_REPORTS: Record<DiskWaitCause, { event: LatencyEvent | nu
   strict: { event: 'aof-write-pending-fsync', text: 'Writes wait for fsync because of aof-strict-everysec.' },
   rewrite: { event: 'aof-rename', text: 'Clients wait while a rewrite replaces the journal files.' },
   consensus_log: { event: 'log-fsync', text: 'Commits wait for writes and syncs of the consensus log.' },
+  admin: { event: 'admin-fsync', text: 'Clients wait for the disk during a save or a configuration change.' },
 };
 
 /** Describes the waits of one cause in one line. */

@@ -187,6 +187,7 @@ export class Acceptor {
       access,
       saves,
       shared,
+      journal: this.memory.journal,
       thread: this.threads + 1,
       isMemoryShort: () => this.containerWatch.isNear,
       changes: () => counters.sum('changes'),

@@ -13,6 +13,7 @@ import {
   SnapshotStopped,
   SnapshotWriter,
 } from '../../storage/files/snapshot-writer.ts';
+import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { DIALECTS } from '../../storage/keyspace/rdb/dialects.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import {
@@ -33,7 +34,9 @@ const accesses: ShardAccess[] = [];
 
 /** Writes the whole file of the task, or none. The snapshot of its shards is released when it returns. */
 export function runSave(task: SaveTask): SaveResult {
-  return saveInto(systemFiles, task, (accesses[task.writer] ??= accessFor(task)));
+  const memory = 'pipe' in task.file ? undefined : task.file.waitsMemory;
+  const files = memory === undefined ? systemFiles : new DiskWaits(memory).measuredFiles('admin');
+  return saveInto(files, task, (accesses[task.writer] ??= accessFor(task)));
 }
 
 /** Works like runSave, but through the given file system, and for any shared memory. */

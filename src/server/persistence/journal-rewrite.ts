@@ -122,7 +122,7 @@ export function writeUnused(deps: RewriteDeps, started: () => void): Promise<str
     try {
       const written = await writeBases(location, memory.shards, snapshots, started);
       if (typeof written === 'string') return written;
-      finishReplacing(location, memory, written.bases, []);
+      new DiskWaits(memory).measure('rewrite', () => finishReplacing(location, memory, written.bases, []));
       return null;
     } finally {
       dropUnfinished(location);
@@ -310,12 +310,7 @@ class Rewrite {
 
   /** Runs file operations that block the acceptor, and counts their duration as a wait for the disk. */
   private blocking<T>(work: () => T): T {
-    this.waits.begin('rewrite');
-    try {
-      return work();
-    } finally {
-      this.waits.end('rewrite');
-    }
+    return this.waits.measure('rewrite', work);
   }
 
   private get directories(): string[] {

@@ -9,6 +9,7 @@ import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { closeQuietly, systemFiles } from '../../env/files.ts';
 import { type DataSetLocation, replaceDataSet } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';
+import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import {
@@ -92,7 +93,7 @@ function writeAndOpen(
   rules: DurabilityRules,
   libraries: readonly string[],
 ): void {
-  const location = { ...where, files: systemFiles };
+  const location = { ...where, files: new DiskWaits(memory).measuredFiles('admin') };
   const journals = allJournals(memory);
   // Positions never restart, because replies may wait for them.
   const starts = journals.map((journal) => journal.head());
@@ -144,7 +145,8 @@ export async function turnJournalOffSoon(access: ShardAccess, memory: JournalMem
 }
 
 function close(memory: JournalMemory): boolean {
-  return new JournalControl(memory).closeJournals(allJournals(memory), systemFiles);
+  const control = new JournalControl(memory);
+  return new DiskWaits(memory).measure('admin', () => control.closeJournals(allJournals(memory), systemFiles));
 }
 
 /** Returns true if any shard or rule has the policy `always`. */

@@ -6,7 +6,8 @@
  */
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { systemClock } from '../../env/clock.ts';
-import { systemFiles } from '../../env/files.ts';
+import { type Files, systemFiles } from '../../env/files.ts';
+import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
@@ -47,11 +48,12 @@ function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules
   if (memory.feedsKeeper) return true;
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+  const files = new DiskWaits(memory).measuredFiles('admin');
   for (const journal of journals) {
     if (!journal.enabled) continue;
     const writer = new LiveSink(journal, control, systemClock.monotonicMs());
     dumpChanged(access.spaces[journal.shard], writer, before, after);
-    if (!writer.finish()) return false;
+    if (!writer.finish(files)) return false;
   }
   return true;
 }
@@ -87,9 +89,9 @@ class LiveSink implements RecordSink {
   }
 
   /** Writes and syncs the rest. Returns false if the disk refused. */
-  finish(): boolean {
+  finish(files: Files): boolean {
     if (this.records === 0) return true;
     this.drain();
-    return !this.failed && this.control.syncFile(this.journal.shard, systemFiles);
+    return !this.failed && this.control.syncFile(this.journal.shard, files);
   }
 }

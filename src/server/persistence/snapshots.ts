@@ -19,6 +19,7 @@ import { nextIteration, pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { positionFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
@@ -64,6 +65,7 @@ export interface SnapshotDeps {
   /** The shared state of saving, indexed by SAVE. */
   saves: Float64Array;
   shared: SharedMemory;
+  journal: JournalMemory;
   /** The thread number of the background thread. No other thread has a higher one, so its helpers take those. */
   thread: number;
   /** Returns true if the process is near the memory limit of its container. Then no helper starts. */
@@ -173,7 +175,7 @@ export class Snapshots {
     started();
     const shards = access.spaces.map((_, shard) => shard);
     const file = { shards, directory, workingName: temporaryName(this.deps.settings), finalName: name };
-    const result = await this.write(cut, [file], true);
+    const result = await this.write(cut, [inBackground ? file : { ...file, waitsMemory: this.deps.journal }], true);
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
     if (result.errorText === STOPPED) {

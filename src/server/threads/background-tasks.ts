@@ -2,6 +2,7 @@
 
 import type { PipeMemory } from '../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
 
@@ -12,6 +13,8 @@ export interface SaveFile {
   directory: string;
   workingName: string;
   finalName: string;
+  /** Set if a client waits for the file: the memory in which DiskWaits measures the file's syncs. */
+  waitsMemory?: JournalMemory;
 }
 
 /** An RDB file that goes to replicas, not to the disk. */

@@ -16,6 +16,7 @@ import { realDirectory } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { sleep } from '../../env/pauses.ts';
 import { stackOf } from '../../env/thrown.ts';
+import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -125,7 +126,9 @@ export class WorkerControl implements ServerControl {
     const values = { ...this.settings.all(), user };
     for (const { rewrittenSettings } of this.featureParts) Object.assign(values, rewrittenSettings);
     const forced = this.featureParts.flatMap(({ alwaysRewritten }) => alwaysRewritten ?? []);
-    return rewriteConfigFile(this.start.identity.configFile, values, forced);
+    return new DiskWaits(this.start.journal).measure('admin', () =>
+      rewriteConfigFile(this.start.identity.configFile, values, forced),
+    );
   }
 
   loadUsers(): string | null {
@@ -133,7 +136,7 @@ export class WorkerControl implements ServerControl {
   }
 
   saveUsers(): string | null {
-    return saveAclFile(this.settings, this.users);
+    return new DiskWaits(this.start.journal).measure('admin', () => saveAclFile(this.settings, this.users));
   }
 
   settingsChanged(names: readonly string[]): string | null {

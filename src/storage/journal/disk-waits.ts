@@ -6,11 +6,23 @@
  * that cross a tick measure 1, so totals are right on average.
  */
 import { type Clock, systemClock } from '../../env/clock.ts';
+import { type Files, systemFiles } from '../../env/files.ts';
 import { GLOBAL, type JournalMemory, JournalWords, POLICY } from './journal-memory.ts';
 
 /** The causes of waits. INFO and the metrics show these names; docs/guide/health.md explains them. */
-export const DISK_WAIT_CAUSES = ['write', 'backlog', 'fsync', 'always', 'strict', 'rewrite', 'consensus_log'] as const;
+export const DISK_WAIT_CAUSES = [
+  'write',
+  'backlog',
+  'fsync',
+  'always',
+  'strict',
+  'rewrite',
+  'consensus_log',
+  'admin',
+] as const;
 export type DiskWaitCause = (typeof DISK_WAIT_CAUSES)[number];
+/** The causes with one running wait for the whole server. `write` has one per shard. */
+type ServerWideCause = Exclude<DiskWaitCause, 'write'>;
 
 /** A sync counts as slow from this duration on, even if no client waits. Redis warns at the same delay. */
 const DELAYED_SYNC_MS = 2000;
@@ -59,15 +71,39 @@ export class DiskWaits {
   }
 
   /** Begins a wait. Returns false, and changes nothing, if a wait with this cause is already running. */
-  begin(cause: Exclude<DiskWaitCause, 'write'>): boolean {
+  begin(cause: ServerWideCause): boolean {
     const word = firstWord(cause) + START_WORD;
     return this.i32[word] === 0 && Atomics.compareExchange(this.i32, word, 0, this.timestamp()) === 0;
   }
 
   /** Ends the running wait with this cause, if there is one. */
-  end(cause: Exclude<DiskWaitCause, 'write'>): void {
+  end(cause: ServerWideCause): void {
     const word = firstWord(cause) + START_WORD;
     if (Atomics.load(this.i32, word) !== 0) this.record(cause, this.ageMs(Atomics.exchange(this.i32, word, 0)));
+  }
+
+  /** Runs blocking `work` as a wait. Of overlapping waits with one cause, only the first is measured. */
+  measure<T>(cause: ServerWideCause, work: () => T): T {
+    const isFirst = this.begin(cause);
+    try {
+      return work();
+    } finally {
+      if (isFirst) this.end(cause);
+    }
+  }
+
+  /** Works like `measure` for work that runs in the background. */
+  measureAsync<T>(cause: ServerWideCause, work: Promise<T>): Promise<T> {
+    return this.begin(cause) ? work.finally(() => this.end(cause)) : work;
+  }
+
+  /** Returns the file system with every sync measured, for work whose CPU time must not count as a wait. */
+  measuredFiles(cause: ServerWideCause): Files {
+    return {
+      ...systemFiles,
+      syncData: (fd) => this.measure(cause, () => systemFiles.syncData(fd)),
+      syncDirectory: (path) => this.measure(cause, () => systemFiles.syncDirectory(path)),
+    };
   }
 
   /** Begins a write to a shard's file. Shards are written in parallel; the caller holds the shard's `drain` lock. */

@@ -1,5 +1,8 @@
 /** What clients and operators see while the disk hangs. broken-states.test.ts has the dashboard and the alert. */
-import { afterEach, expect, test } from 'vitest';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { freePort, type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
@@ -9,10 +12,10 @@ const POLL = { timeout: TIMEOUT_MS, interval: 50 };
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-async function start(settings: Options) {
+async function start(settings: Options, options: Options = { appendonly: 'yes' }) {
   const disk = new HangingDisk();
   const skeinOptions = { workers: 1, shards: 1, ...settings };
-  const server = await servers.start({ ...disk.start, options: { appendonly: 'yes' }, skeinOptions });
+  const server = await servers.start({ ...disk.start, config: '# Empty\n', options, skeinOptions });
   return { server, disk, client: await server.connect() };
 }
 
@@ -20,12 +23,18 @@ async function untilInfo(client: RespClient, pattern: RegExp): Promise<void> {
   await expect.poll(() => client.must('INFO', 'persistence'), POLL).toMatch(pattern);
 }
 
-/** Sends a write that must wait for the hanging disk, and checks how the wait is reported. */
-async function expectReportedWait(server: ServerProcess, disk: HangingDisk, cause: string, event: string) {
+/** Sends a command that must wait for the hanging disk, and checks how the wait is reported. */
+async function expectReportedWait(
+  server: ServerProcess,
+  disk: HangingDisk,
+  cause: string,
+  event: string,
+  command = ['SET', 'k', 'waits'],
+) {
   const client = await server.connect();
   await client.must('CONFIG', 'SET', 'latency-monitor-threshold', 500);
   let isAnswered = false;
-  const reply = client.call('SET', 'k', 'waits').finally(() => (isAnswered = true));
+  const reply = client.call(...command).finally(() => (isAnswered = true));
   await expect.poll(() => server.log(), POLL).toContain(`Slow disk (${cause})`);
   expect(isAnswered).toBe(false);
   disk.resume();
@@ -58,6 +67,36 @@ test.each([
   const { server, disk } = await start(settings);
   disk.hang(call);
   await expectReportedWait(server, disk, cause, event);
+});
+
+test.each<[string[], Options]>([
+  [['SAVE'], {}],
+  [['FLUSHALL'], { save: '3600 1' }],
+  [['CONFIG', 'REWRITE'], {}],
+  [['CONFIG', 'SET', 'appendonly', 'yes'], {}],
+  [['CONFIG', 'SET', 'appendonly', 'no'], { appendonly: 'yes', appendfsync: 'no' }],
+  [['CONFIG', 'SET', 'durability-rule', 'k* none'], { appendonly: 'yes', appendfsync: 'no' }],
+])('a wait of %j is reported', async (command, options) => {
+  const { server, client, disk } = await start({}, options);
+  await client.must('SET', 'k', '1');
+  disk.hang('sync');
+  await expectReportedWait(server, disk, 'admin', 'admin-fsync', command);
+});
+
+test('a wait of ACL SAVE is reported', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-acl-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const aclfile = join(directory, 'users.acl');
+  writeFileSync(aclfile, '');
+  const { server, disk } = await start({}, { aclfile });
+  disk.hang('sync');
+  await expectReportedWait(server, disk, 'admin', 'admin-fsync', ['ACL', 'SAVE']);
+});
+
+test('a wait for nodes.conf is reported', async () => {
+  const { server, disk } = await start({}, { 'cluster-enabled': 'yes', 'cluster-port': await freePort() });
+  disk.hang('sync');
+  await expectReportedWait(server, disk, 'admin', 'admin-fsync', ['CLUSTER', 'SAVECONFIG']);
 });
 
 test('a wait for the Raft log is reported', async () => {

@@ -6,6 +6,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { systemClock } from '../../../env/clock.ts';
 import { quickRandom32 } from '../../../env/random.ts';
+import { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import { packNodes } from '../../../storage/keyspace/slot-text.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { createBus, step, tickDelayMs } from '../bus/bus-core.ts';
@@ -34,6 +35,7 @@ export class ClusterThread implements SocketOwner {
   isRunning = false;
   private readonly acceptor: MessagePort;
   private readonly path: string;
+  private readonly waits: DiskWaits;
   private readonly port: number;
   private readonly state: ReturnType<typeof createBus>;
   private readonly sockets = new BusSockets(this);
@@ -52,6 +54,7 @@ export class ClusterThread implements SocketOwner {
     const settings = (this.settings = new SettingsStore(memory.settings));
     this.acceptor = acceptor;
     this.path = path;
+    this.waits = new DiskWaits(memory.journal);
     this.port = busPort(settings);
     this.state = createBus(
       config,
@@ -202,7 +205,7 @@ export class ClusterThread implements SocketOwner {
 
   /** Writes nodes.conf. A failure is fatal: a node that cannot store its votes and epochs must not take part. */
   private save(config: ClusterConfig): void {
-    writeNodesFile(this.path, config, this.settings.flag('tls-cluster')).then(
+    this.waits.measureAsync('admin', writeNodesFile(this.path, config, this.settings.flag('tls-cluster'))).then(
       () => this.handle({ type: 'saved' }),
       ({ message }: Error) => this.post({ type: 'fatal', text: `Fatal: can't update cluster config file: ${message}` }),
     );

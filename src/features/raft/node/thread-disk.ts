@@ -49,8 +49,8 @@ async function syncInBackground(fd: number, directory: string | null): Promise<v
 
 /** Calls `done` of `write` and `sync` either before it returns or later, so callers must be ready for both. */
 export class ThreadDisk implements StoreDisk {
-  readonly files: Files = { ...systemFiles, remove: removeInBackground };
-  private readonly blocking = blockingDisk(this.files, this.link);
+  readonly files: Files;
+  private readonly blocking: StoreDisk;
   private lastSyncMs = FAST_SYNC_MS;
   /** True if the last write was short. */
   private isShort = true;
@@ -59,6 +59,8 @@ export class ThreadDisk implements StoreDisk {
   /** `waits` measures the writes and syncs. It is null while the node serves no clients. */
   constructor(waits: DiskWaits | null) {
     this.waits = waits;
+    this.files = { ...(waits?.measuredFiles('consensus_log') ?? systemFiles), remove: removeInBackground };
+    this.blocking = blockingDisk(this.files, this.link);
   }
 
   link(from: string, to: string): void {

@@ -11,6 +11,7 @@ import { systemFiles } from '../../../env/files.ts';
 import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { readAclFile } from '../../../server/threads/user-settings.ts';
+import { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import type { GroupUsers } from '../core/raft-types.ts';
 import { AGAIN, type ThreadRequest } from '../node/raft-thread-messages.ts';
 import { nextRevision } from './former-users.ts';
@@ -147,7 +148,8 @@ export class UserChanges {
   /** Waits until revoked subscribers are closed and the file is written. A hanging disk gets one election timeout. */
   private async finishChange(): Promise<void> {
     await this.checkSubscribers();
-    await Promise.race([this.file.flush(), pause(this.acceptor.settings.number('raft-election-timeout'))]);
+    const flushed = new DiskWaits(this.acceptor.memory.journal).measureAsync('admin', this.file.flush());
+    await Promise.race([flushed, pause(this.acceptor.settings.number('raft-election-timeout'))]);
   }
 
   /** Applies a change to the rules by name. Returns the reply of the command. */

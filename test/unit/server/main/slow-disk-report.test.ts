@@ -35,6 +35,18 @@ test('fast waits, isolated spikes and background syncs below two seconds cause n
   expect(events.all().map(({ event, samples }) => [event, samples.length])).toEqual([['aof-fsync-always', 3]]);
 });
 
+test('a measured wait outlasts an overlapping wait, and ends when its work fails', async () => {
+  const { waits, pass } = start();
+  const fail = () => {
+    waits.measure('admin', () => pass(200));
+    pass(300);
+    throw new Error('disk full');
+  };
+  expect(() => waits.measure('admin', fail)).toThrow('disk full');
+  await expect(waits.measureAsync('admin', Promise.resolve().then(fail))).rejects.toThrow('disk full');
+  expect(waits.all().find(({ cause }) => cause === 'admin')).toMatchObject({ totalMs: 1000, currentMs: 0 });
+});
+
 test('repeated slow waits are logged every 30 seconds, and their end once', () => {
   const { waits, events, lines, pass, wait } = start();
   for (let i = 0; i < 100; i++) wait('always', 700);
