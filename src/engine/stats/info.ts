@@ -254,8 +254,8 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   fields.add('aof_last_write_status', source.diskBroken() ? 'err' : 'ok');
   fields.zeros('module_fork_in_progress', 'module_fork_last_cow_size');
   if (source.loading || source.asyncLoading) loading(source, fields);
-  if (!enabled) return;
   addDiskWaitFields(source.diskWaits, fields);
+  if (!enabled) return;
   fields.add('aof_base_size', saves[SAVE.baseBytes]);
   fields.add('aof_current_size', saves[SAVE.baseBytes] + sum(journals, (journal) => journal.fileBytes()));
   fields.add('aof_pending_rewrite', saves[SAVE.rewriteScheduled]);
