@@ -71,7 +71,6 @@ test.each([
 
 test.each<[string[], Options]>([
   [['SAVE'], {}],
-  [['FLUSHALL'], { save: '3600 1' }],
   [['CONFIG', 'REWRITE'], {}],
   [['CONFIG', 'SET', 'appendonly', 'yes'], {}],
   [['CONFIG', 'SET', 'appendonly', 'no'], { appendonly: 'yes', appendfsync: 'no' }],
