@@ -317,6 +317,27 @@ export async function replaceFileInPool(path: string, content: Buffer, permissio
   await syncDirectoryInPool(dirname(path));
 }
 
+/**
+ * Removes a file's name at once, and frees its blocks in the thread pool: the kernel frees them at the last close,
+ * which is slow for a large file. Throws synchronously like `systemFiles.remove`. The promise never rejects.
+ */
+export function removeInBackground(path: string): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  let fd = -1;
+  try {
+    if (!IS_WINDOWS) fd = fs.openSync(path, 'r');
+  } catch {
+    // Without a descriptor, the removal itself frees the blocks.
+  }
+  try {
+    systemFiles.remove(path);
+  } finally {
+    if (fd >= 0) fs.close(fd, () => resolve());
+    else resolve();
+  }
+  return promise;
+}
+
 /** Works like `systemFiles.syncDirectory` in the thread pool. */
 export async function syncDirectoryInPool(path: string): Promise<void> {
   if (IS_WINDOWS) return;

@@ -120,10 +120,7 @@ export interface InfoSource {
   diskBroken(): boolean;
   /** Returns how often commands have waited for a shard. */
   latchWaits(shard: number): number;
-  /**
-   * Returns the number of fsyncs by group commits, of the group commits that had any, or of those that took longer than
-   * 2 s; or the time that all their fsyncs took.
-   */
+  /** Returns the number of fsyncs by group commits, the number of group commits that synced, or their total time. */
   syncStatistic(name: 'syncs' | 'commits' | 'syncMs'): number;
   /**
    * Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses

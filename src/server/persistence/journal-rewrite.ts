@@ -21,7 +21,15 @@ import { statSync } from 'node:fs';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import { closeQuietly, errnoText, OPEN, removeQuietly, systemFiles, writeAllParts } from '../../env/files.ts';
+import {
+  closeQuietly,
+  errnoText,
+  OPEN,
+  removeInBackground,
+  removeQuietly,
+  systemFiles,
+  writeAllParts,
+} from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -39,9 +47,9 @@ import {
   type DataSetLocation,
   dropUnfinished,
   finishReplacing,
+  obsoleteFiles,
   readShardManifest,
   shardDirectory,
-  sweepShard,
 } from '../../storage/files/data-set.ts';
 import { beginIncrement, prepareIncrement } from '../../storage/files/journal-file.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
@@ -339,7 +347,17 @@ class Rewrite {
     await this.writeManifests(({ base, increment }) => ({ base, increments: [increment] }));
     for (const plan of this.plans) this.blocking(() => this.renameManifest(plan));
     await this.sync([], this.directories);
-    for (let shard = 0; shard < this.plans.length; shard++)
-      this.blocking(() => sweepShard(this.location, shard, { isDirectorySynced: true }));
+    for (let shard = 0; shard < this.plans.length; shard++) await this.removeObsoleteFiles(shard);
+  }
+
+  private async removeObsoleteFiles(shard: number): Promise<void> {
+    for (const path of obsoleteFiles(this.location, shard)) {
+      try {
+        await this.blocking(() => removeInBackground(path));
+      } catch (error) {
+        if (!isSystemError(error)) throw error;
+        this.deps.log.line('warning', `An old AOF file stays until the next rewrite or start: ${error.message}`);
+      }
+    }
   }
 }

@@ -300,21 +300,22 @@ function refuseShards({ files, directory }: DataSetLocation): void {
     );
 }
 
-/**
- * Removes what rewrites left in a shard's directory: temporary files, and journal files that its manifest does not
- * name. First syncs the directory, unless the caller has, so that a power loss cannot bring an older manifest back.
- */
-export function sweepShard(location: DataSetLocation, shard: number, { isDirectorySynced = false } = {}): void {
+/** Returns the paths of a shard's temporary files, and of its journal files that the manifest does not name. */
+export function obsoleteFiles(location: DataSetLocation, shard: number): string[] {
   const { files, prefix } = location;
   const directory = shardDirectory(location, shard);
   const { base, increments } = readShardManifest(location, shard);
   const named = new Set([base, ...increments].map((file) => file?.name));
-  const isLeft = (name: string): boolean =>
+  const isObsolete = (name: string): boolean =>
     !named.has(name) && (isJournalFile(prefix, name) || name.startsWith('temp-'));
-  const left = files.list(directory).filter(isLeft);
-  if (left.length === 0) return;
-  if (!isDirectorySynced) files.syncDirectory(directory);
-  for (const name of left) removeQuietly(files, `${directory}/${name}`);
+  return files.list(directory).flatMap((name) => (isObsolete(name) ? `${directory}/${name}` : []));
+}
+
+/** Removes a shard's obsolete files. Syncs the directory first, so that a power loss cannot restore an old manifest. */
+export function sweepShard(location: DataSetLocation, shard: number): void {
+  const paths = obsoleteFiles(location, shard);
+  if (paths.length > 0) location.files.syncDirectory(shardDirectory(location, shard));
+  for (const path of paths) removeQuietly(location.files, path);
 }
 
 /** Reads the manifest of a shard. Throws DamageError and system errors. */

@@ -127,8 +127,8 @@ const REWRITE_PHASES: readonly Phase[] = [
   phase(
     'old files are removed',
     REWRITE,
-    'this.blocking(() => sweepShard(this.location, shard, { isDirectorySynced: true }));',
-    `{ ${KILL} this.blocking(() => sweepShard(this.location, shard, { isDirectorySynced: true })); }`,
+    'await this.removeObsoleteFiles(shard);',
+    `{ ${KILL} await this.removeObsoleteFiles(shard); }`,
   ),
 ];
 

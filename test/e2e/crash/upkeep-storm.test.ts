@@ -285,8 +285,8 @@ describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
         EVERYTHING,
         {
           file: 'src/storage/files/data-set.ts',
-          text: 'if (left.length === 0) return;',
-          replacement: 'if (left.length >= 0) return;',
+          text: 'isObsolete(name) ?',
+          replacement: 'false ?',
         },
       ],
       [

@@ -5,7 +5,7 @@
 import fs from 'node:fs';
 import { promisify } from 'node:util';
 import { systemClock } from '../../../env/clock.ts';
-import { type Files, syncDirectoryInPool, systemFiles } from '../../../env/files.ts';
+import { type Files, removeInBackground, syncDirectoryInPool, systemFiles } from '../../../env/files.ts';
 import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import type { Done } from '../region-ports.ts';
 import { blockingDisk, errorOf, type StoreDisk } from '../store/store-disk.ts';
@@ -15,20 +15,6 @@ const FAST_SYNC_MS = 3;
 const SLOW_SYNC_MS = 50;
 const SHORT_WRITE_BYTES = 2 ** 20;
 const MAX_WRITE_BYTES = 2 ** 26;
-
-/**
- * Removes a file, and closes it in the background. The system frees its blocks at the last close, which takes long for
- * a large file.
- */
-function removeInBackground(path: string): void {
-  let fd = -1;
-  if (process.platform !== 'win32') errorOf(() => (fd = fs.openSync(path, 'r')));
-  try {
-    systemFiles.remove(path);
-  } finally {
-    if (fd >= 0) fs.close(fd, () => {});
-  }
-}
 
 async function writeInBackground(fd: number, parts: Uint8Array[], bytes: number, position: number): Promise<void> {
   const write = promisify(fs.write);
