@@ -25,6 +25,8 @@ const SEED = seedOf('LIFE_CYCLE_SEED');
 /** Ends a stage that hangs. */
 const STAGE_MS = 180_000 + 300 * MEGABYTES;
 const POLL_MS = 100;
+/** On a busy machine the default timeout causes elections, which interrupt a fingerprint. */
+const RAFT: Options = { 'raft-election-timeout': 3000 };
 const NO_SNAPSHOT = ['rdb_bgsave_in_progress:0', 'aof_rewrite_in_progress:0', 'aof_rewrite_scheduled:0'];
 
 const data = new LargeDataSet(SEED);
@@ -164,7 +166,7 @@ async function moveByFullSync(master: ServerProcess): Promise<ServerProcess> {
 
 async function migrateIntoRaft(source: ServerProcess): Promise<ServerProcess> {
   const leader = await verifiedStage('skein migrate into a Raft member', async () => {
-    const target = await start({ raft: 'yes', 'raft-port': await freePort() });
+    const target = await start({ ...RAFT, raft: 'yes', 'raft-port': await freePort() });
     await untilInfo(target, 'raft_role:leader');
     await runTool('migrate', '--from', urlOf(source), '--to', urlOf(target), '--hand-over');
     return target;
@@ -182,7 +184,7 @@ async function sendRaftSnapshot(first: ServerProcess): Promise<void> {
     return server;
   });
   await verifiedStage('a second Raft member installs the snapshot', async () => {
-    const follower = await start({ 'raft-join': `127.0.0.1:${leader.port}`, 'raft-port': await freePort() });
+    const follower = await start({ ...RAFT, 'raft-join': `127.0.0.1:${leader.port}`, 'raft-port': await freePort() });
     await untilInfo(follower, 'raft_voters:2', 'loading:0');
     const committed = await infoNumber(leader, 'raft_commit_index');
     const hasApplied = async () => (await infoNumber(follower, 'raft_applied_index')) >= committed;
