@@ -80,7 +80,8 @@ describeWith(['prlimit'], 'without memory', () => {
   test('commands that need a long buffer get OOM, and the keys stay', async () => {
     const [{ server, client }, target] = await Promise.all([start(), start()]);
     await client.must('SETRANGE', 'long', 100 * MIB, 'x');
-    allowMore(server, ROOM_BYTES);
+    // MIGRATE and MULTI each allocate 8 MiB before their first check, so the heap needs the server's whole reserve.
+    allowMore(server, 64 * MIB);
     expect(await client.call('DUMP', 'long')).toEqual(OOM);
     expect(await client.call('MIGRATE', '127.0.0.1', target.server.port, 'long', 0, 600_000)).toEqual(OOM);
     const replies = await client.pipeline(transaction);
