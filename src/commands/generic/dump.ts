@@ -15,7 +15,6 @@ import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/en
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { setUsage } from '../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
 import {
   hasPayloadForm,
   isLossyIn,
@@ -37,7 +36,7 @@ const MAX_FREQUENCY = 255;
 export function dump(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const h = ctx.findRead(1);
   if (h === 0) return reply.null();
-  const dialect = ctx.session === null ? OWN_DIALECT : dumpDialect(ctx.session.server.settings);
+  const dialect = dumpDialect(ctx.settings);
   if (isLossyIn(ctx.ks, h, dialect)) ctx.counters[COUNTER.dialectOmissions]++;
   const payload = payloadOf(ctx.ks, h, true, dialect);
   reply.bulk(payload.buf, 0, payload.pos);

@@ -12,6 +12,7 @@ import {
 } from '../../config/settings-config.ts';
 import { DEFAULT_USER, passwordRules } from '../../engine/acl/users.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { usageConflict } from '../../engine/api/key-usage-setting.ts';
 import { isLocal } from '../../engine/api/session/local-client.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { NOT_IN_TRANSACTION } from '../../engine/api/session/user-keeper.ts';
@@ -19,7 +20,6 @@ import { COUNTER_NAMES, KEPT_COUNTERS } from '../../engine/stats/server-counters
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
-import { usageConflict } from './key-usage-setting.ts';
 
 export function configGetCommand(session: Session, args: Args, reply: ReplyWriter): void {
   const patterns: string[] = [];

@@ -65,7 +65,7 @@ export function store(
   const { buf, starts, ends } = args;
   const from = starts[valueArg];
   const to = ends[valueArg];
-  if (ctx.signalsOverwrites) signalOverwrite(ctx, keyArg, replacedType(ctx.ks, old), TYPE_STRING);
+  if (ctx.settings.signalsOverwrites) signalOverwrite(ctx, keyArg, replacedType(ctx.ks, old), TYPE_STRING);
   if (to - from > MAX_LATCHED_BYTES && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
   ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }

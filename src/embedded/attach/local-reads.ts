@@ -14,10 +14,9 @@ import { isLatchFree } from '../../../native-free-shm/sync/latch.ts';
 import { ALL_LATCHES, ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
-import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
-import { readSizeLimits } from '../../commands/server/size-limits-setting.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { Command } from '../../engine/api/command.ts';
+import { CommandSettings } from '../../engine/api/command-settings.ts';
 import { REACH } from '../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
 import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.ts';
@@ -27,11 +26,10 @@ import { quickRandom32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../../server/net/connection-limits.ts';
 import { commandsNamedBy } from '../../server/threads/command-names.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { POLICY } from '../../storage/journal/journal-memory.ts';
-import { KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
+import { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import {
   INTEREST,
   PROCESS,
@@ -80,7 +78,14 @@ export class LocalReads {
     const limits = new SizeLimits();
     const usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
     const spaces = readOnlySpaces(shared, hasher, limits, usage);
-    const parts = { spaces, shardOfSlot: new Uint8Array(shared.slots), args: new Args(), reply: this.reply };
+    this.settings = new SettingsStore(settings);
+    const parts = {
+      spaces,
+      settings: new CommandSettings(this.settings, { limits, usage }),
+      shardOfSlot: new Uint8Array(shared.slots),
+      args: new Args(),
+      reply: this.reply,
+    };
     const ctx = new ReadOnlyContext({ ...parts, counters: reporter.counters, random32: quickRandom32 }, reporter);
     const headers = shared.shards.map(({ header }) => new ShardHeader(header));
     ctx.process = new Int32Array(shared.process);
@@ -94,24 +99,11 @@ export class LocalReads {
     this.flags = new ReaderFlags(shared.readers);
     this.flagWord = this.flags.wordOf(slot.reader);
     this.reply.resp = 3;
-    this.settings = new SettingsStore(settings);
-    this.settings.onChange(() => this.copySettings(limits, usage));
     // The server does not know a renamed command by the name that the methods use, and has the error for that.
     const commands = commandsNamedBy(COMMANDS, this.settings.text('rename-command'));
     this.isLocal = commands.byId.map(
       (command) => runsLocally(command) && commands.byName(command.fullName) === command,
     );
-  }
-
-  private copySettings(sizeLimits: SizeLimits, usage: KeyUsage): void {
-    const { settings, ctx } = this;
-    const limits = newConnectionLimits();
-    readConnectionLimits(settings, limits);
-    readSizeLimits(settings, sizeLimits);
-    readKeyUsage(settings, usage);
-    ctx.reportsUse = needsUsage(settings) && usage.mode !== USAGE.modification;
-    ctx.maxBulkBytes = limits.bulkBytes;
-    this.reply.max = Math.min(limits.output[OUTPUT_CLASS.normal].hardBytes, limits.replyBytes);
   }
 
   /** Runs a command if this thread can. Returns false if the server has to. */
@@ -171,6 +163,7 @@ export class LocalReads {
     }
     // The clock has been set back (rule "time per shard").
     if (nowMs > clockMs + TOLERANCE_MS) return false;
+    reply.max = ctx.settings.maxReplyBytes;
     reply.rewind(0);
     ctx.begin(args, reply, db, nowMs, true);
     if (isJournalled && !this.isDurable(command, args)) return false;

@@ -53,8 +53,6 @@ export function readOnlySpaces(
  * The context of local reads. It removes nothing that has expired, and reports the use of keys instead of recording it.
  */
 export class ReadOnlyContext extends CommandContext {
-  /** True if an eviction policy goes by the reads of keys. */
-  reportsUse = false;
   private readonly reporter: ReadReporter;
 
   constructor(deps: CommandContextDeps, reporter: ReadReporter) {
@@ -65,7 +63,7 @@ export class ReadOnlyContext extends CommandContext {
 
   override findRead(arg: number): number {
     const h = this.findPeek(arg);
-    if (h !== 0 && this.reportsUse) this.reportUse(arg, h);
+    if (h !== 0 && this.settings.evictsByReads) this.reportUse(arg, h);
     return h;
   }
 

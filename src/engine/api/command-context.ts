@@ -12,7 +12,6 @@
  */
 
 import { newArray } from '../../../native-free-shm/system-room.ts';
-import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { type KeyEvent, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -25,6 +24,7 @@ import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits, WORK_PER_STEP } from './budget.ts';
+import type { CommandSettings } from './command-settings.ts';
 import { LargeValues } from './large-values.ts';
 import { removeExpiredKey } from './records/expired-keys.ts';
 import { KeyChanges } from './records/key-changes.ts';
@@ -51,6 +51,7 @@ export interface CommandContextDeps {
   /** The keyspace of each shard. */
   spaces: readonly Keyspace[];
   shardOfSlot: Uint8Array;
+  settings: CommandSettings;
   /** The sinks that get the records of changes. Without any, nothing is recorded. */
   sinks?: readonly RecordSink[];
   /** The sink that also gets the records while the stream of changes has readers. */
@@ -91,6 +92,8 @@ export class CommandContext implements RecordingOperation {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
+  /** The outcome of a record must not depend on the settings, which may differ in a replay (see `isRecord`). */
+  readonly settings: CommandSettings;
   readonly records: Records;
   /** This thread's counters. */
   readonly counters: Float64Array;
@@ -169,10 +172,6 @@ export class CommandContext implements RecordingOperation {
    * so none are collected.
    */
   listening = 0;
-  /** True if notify-keyspace-events has the letter o or c (overwrites.ts). */
-  signalsOverwrites = false;
-  /** True if notify-keyspace-events has the letter m. */
-  signalsMisses = false;
   /** It is set when a look-up meets a key or field that has expired (src/engine/dispatch/shared-reads.ts). */
   hasMetExpiry = false;
   /** Keys that clients with CLIENT TRACKING read, or null if tracking is not possible (replay, tests). */
@@ -188,10 +187,6 @@ export class CommandContext implements RecordingOperation {
   owesHistory = false;
   /** The running command reads this instead of the present, and `nowMs` is its time. */
   readView: ReadView | null = null;
-  /** The max length of a string, in bytes (proto-max-bulk-len). */
-  maxBulkBytes = 0;
-  /** The server's settings, or null in a context that only applies records. No record may depend on them. */
-  settings: SettingsStore | null = null;
   /** The limits of the memory of the shards, for budgets. */
   shardLimits: ShardLimits = NO_SHARD_LIMITS;
   /** The budget of what runs now. It is null until that asks for it, so most commands make none. */
@@ -217,6 +212,7 @@ export class CommandContext implements RecordingOperation {
   constructor(deps: CommandContextDeps) {
     this.spaces = deps.spaces;
     this.shardOfSlot = deps.shardOfSlot;
+    this.settings = deps.settings;
     this.records = new Records(deps.sinks ?? [], deps.stream);
     this.counters = deps.counters;
     this.args = deps.args;
@@ -251,6 +247,11 @@ export class CommandContext implements RecordingOperation {
   /** The command has succeeded before: it comes from a journal, or from upstream. */
   get isRecord(): boolean {
     return this.replaysRecords || this.obeysUpstream;
+  }
+
+  /** The maximum length of a string. Records are exempt, because they may have been written under a higher limit. */
+  get maxBulkBytes(): number {
+    return this.isRecord ? Number.MAX_SAFE_INTEGER : this.settings.maxBulkBytes;
   }
 
   /**

@@ -22,7 +22,7 @@ export function replacedType(ks: Keyspace, old: number): number {
  * event.
  */
 export function signalOverwrite(ctx: CommandContext, arg: number, oldType: number, type: number, db = ctx.db): void {
-  if (!ctx.signalsOverwrites || oldType === NO_TYPE) return;
+  if (!ctx.settings.signalsOverwrites || oldType === NO_TYPE) return;
   ctx.signalModified(arg, LIFE_EVENT.overwritten, 0, db);
   if (type !== oldType) ctx.signalModified(arg, LIFE_EVENT.type_changed, 0, db);
 }

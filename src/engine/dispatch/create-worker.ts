@@ -14,6 +14,7 @@ import { WaiterQueues } from '../../storage/shard/waiter-queues.ts';
 import type { Users } from '../acl/users.ts';
 import type { CommandTable } from '../api/command.ts';
 import { CommandContext } from '../api/command-context.ts';
+import type { CommandSettings } from '../api/command-settings.ts';
 import { JournalSink } from '../api/records/journal-sink.ts';
 import type { RecordSink } from '../api/records/record-sink.ts';
 import { StreamSink } from '../api/records/stream-sink.ts';
@@ -42,6 +43,7 @@ export interface WorkerDeps {
   commands: CommandTable;
   shared: SharedMemory;
   access: ShardAccess;
+  settings: CommandSettings;
   /** The table of each shard with the clients that watch keys or wait for them. */
   interests: readonly InterestTable[];
   journals: readonly Journal[];
@@ -206,7 +208,6 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  ctx.settings = serving.settings = server.settings;
   const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, deps.reply, deps.running);
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;

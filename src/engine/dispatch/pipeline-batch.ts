@@ -142,7 +142,7 @@ export class PipelineBatch {
   ): number {
     const { executor, hold, host } = this;
     const { commands, args } = pipeline;
-    let mayShare = !this.ctx.signalsMisses;
+    let mayShare = !this.ctx.settings.signalsMisses;
     let next = from;
     while (next < qualified && host.admitsHold()) {
       const first = next;

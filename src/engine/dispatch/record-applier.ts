@@ -44,8 +44,6 @@ export class RecordApplier {
   private readonly executor: Executor;
   private readonly source: RecordSource;
   private readonly redisVersion: number;
-  /** The limit for clients, while a turn has lifted it. */
-  private clientBulkBytes = 0;
 
   /**
    * With a stored source, `executor` applies records from now on. Otherwise it does so between `beginTurn` and
@@ -63,9 +61,6 @@ export class RecordApplier {
     ctx.replaysRecords = this.source.isStored;
     ctx.obeysUpstream = this.source.isFollowed;
     ctx.redisVersion = this.redisVersion;
-    this.clientBulkBytes = ctx.maxBulkBytes;
-    // The limit may have been higher where the record was written.
-    ctx.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
   /** Gives the executor back to the clients. No reply waits for what the records have touched. */
@@ -73,7 +68,6 @@ export class RecordApplier {
     const { ctx, batch } = this.executor;
     ctx.obeysUpstream = false;
     ctx.redisVersion = 0;
-    ctx.maxBulkBytes = this.clientBulkBytes;
     batch.clear();
   }
 

@@ -37,8 +37,8 @@ export class SharedReads {
 
   /** False if the next read has effects: its keys are tracked, its misses are announced, or a guard stores the time. */
   get isAllowed(): boolean {
-    const { reads, signalsMisses } = this.ctx;
-    return !signalsMisses && (reads === null || reads.readerWorker < 0) && this.executor.guard === null;
+    const { reads, settings } = this.ctx;
+    return !settings.signalsMisses && (reads === null || reads.readerWorker < 0) && this.executor.guard === null;
   }
 
   /**

@@ -30,7 +30,7 @@ const INTO_EXISTING: Insertion = { shape: null, firstItem: 2 };
 
 /** Returns the values of omitted parameters. Records ignore the settings, so every replay creates the same filter. */
 function defaultsOf(ctx: CommandContext): FilterParameters {
-  return ctx.isRecord ? RECORD_DEFAULTS : configuredDefaults(ctx.settings!);
+  return ctx.isRecord ? RECORD_DEFAULTS : configuredDefaults(ctx.settings);
 }
 
 /** Returns the root of the filter that the last look-up has found, or 0. */

@@ -21,7 +21,7 @@ export type NewFilter = Shape & FilterParameters;
 export const RECORD_DEFAULTS: FilterParameters = { errorRate: 0.01, capacity: 100, expansion: 2 };
 
 /** Returns the defaults for commands of clients. The result is RECORD_DEFAULTS itself if no setting differs. */
-export function configuredDefaults(settings: SettingsStore): FilterParameters {
+export function configuredDefaults(settings: Pick<SettingsStore, 'number'>): FilterParameters {
   const errorRate = settings.number('bf-error-rate');
   const capacity = settings.number('bf-initial-size');
   const expansion = settings.number('bf-expansion-factor');

@@ -4,10 +4,10 @@
  * with Raft after the proof of a read.
  */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
+import type { CommandSettings } from '../../engine/api/command-settings.ts';
 import { type CommandSpec, replyingErrors } from '../../engine/api/command-spec.ts';
 import { NO_LATCH, resultOfSteps, type Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
@@ -57,8 +57,8 @@ export class SearchCall {
     this.uptimeMs = uptimeMs;
   }
 
-  get settings(): SettingsStore {
-    return this.ctx.session!.server.settings;
+  get settings(): CommandSettings {
+    return this.ctx.settings;
   }
 
   /**

@@ -6,7 +6,6 @@
 import { unlinkSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
-import { usageConflict } from '../../commands/server/key-usage-setting.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { settingsConflict } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
@@ -14,6 +13,7 @@ import { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION } from '../../config/version.ts';
 import type { Users } from '../../engine/acl/users.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
+import { usageConflict } from '../../engine/api/key-usage-setting.ts';
 import { setHistoryRules } from '../../engine/api/rules/history-rules.ts';
 import type { Asker } from '../../engine/api/session/acceptor-requests.ts';
 import { threadUsers } from '../../engine/api/session/thread-users.ts';

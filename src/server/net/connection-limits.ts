@@ -3,6 +3,7 @@ import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { OUTPUT_LIMIT_NUMBERS } from '../../config/settings-codec-lists.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
+import { replyLimitFor } from '../../engine/api/command-settings.ts';
 import { loggedFrom } from '../../engine/api/session/size-logs.ts';
 
 /** client-output-buffer-limit for one class of connections; Infinity where the setting is 0. */
@@ -38,7 +39,6 @@ export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
 export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
 /** Some data commands need a few words of the heap for each argument. */
 export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
-const MIN_REPLY_LIMIT = 2 ** 30;
 const BATCH_BYTES = 1 << 20;
 /** A write of this size still costs far more than the event loop iterations between two batches. */
 const FRUGAL_BATCH_BYTES = 64 * 1024;
@@ -51,7 +51,7 @@ export function newConnectionLimits(): ConnectionLimits {
   return {
     queryBytes: 0,
     bulkBytes: 0,
-    replyBytes: MIN_REPLY_LIMIT,
+    replyBytes: replyLimitFor(0),
     isFrugal: false,
     batchBytes: BATCH_BYTES,
     loggedRequestBytes,
@@ -64,7 +64,7 @@ export function newConnectionLimits(): ConnectionLimits {
 export function readConnectionLimits(settings: SettingsStore, into: ConnectionLimits): void {
   into.queryBytes = settings.number('client-query-buffer-limit');
   into.bulkBytes = settings.number('proto-max-bulk-len');
-  into.replyBytes = Math.max(MIN_REPLY_LIMIT, 2 * into.bulkBytes);
+  into.replyBytes = replyLimitFor(into.bulkBytes);
   into.isFrugal = settings.number('maxmemory') !== 0;
   into.batchBytes = into.isFrugal ? FRUGAL_BATCH_BYTES : BATCH_BYTES;
   into.loggedRequestBytes = loggedFrom(settings, 'request');

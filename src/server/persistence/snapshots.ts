@@ -9,9 +9,9 @@
 import { crc32 } from 'node:zlib';
 import { PoolKeeper } from '../../../native-free-shm/memory/pool-keeper.ts';
 import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
-import { needsUsage, readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
+import { needsUsage, readKeyUsage } from '../../engine/api/key-usage-setting.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { MAX_WRITERS, SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';

@@ -1,23 +1,15 @@
 /** Copies the settings of eviction to a worker. */
 
-import { readKeyUsage } from '../../commands/server/key-usage-setting.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
 import type { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
-import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 
 /** Up to this tenacity the timeout grows by 50 µs a step, then by 15 %. */
 const LINEAR_TENACITY = 10;
 
-/** Updates `usage`, `memory` and `evictor`. `memory.container` must be set before. */
-export function readEvictionSettings(
-  settings: SettingsStore,
-  usage: KeyUsage,
-  memory: MemoryBudget,
-  evictor: Evictor,
-): void {
-  readKeyUsage(settings, usage);
+/** Updates `memory` and `evictor`. `memory.container` must be set before. */
+export function readEvictionSettings(settings: SettingsStore, memory: MemoryBudget, evictor: Evictor): void {
   memory.maxBytes = settings.number('maxmemory');
   memory.isLimited = memory.maxBytes !== 0 || settings.text('memory-rule') !== '' || memory.container.limitBytes !== 0;
   evictor.setPolicy(evictionPolicy(settings.text('maxmemory-policy')));

@@ -5,6 +5,7 @@ import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
+import { CommandSettings } from '../../engine/api/command-settings.ts';
 import type { FeatureSet } from '../../engine/api/feature-set.ts';
 import { clientLine } from '../../engine/api/session/client-line.ts';
 import type { Session } from '../../engine/api/session/session.ts';
@@ -161,6 +162,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       commands,
       shared,
       access,
+      settings: new CommandSettings(settings, access),
       journals: durability.journals,
       counters: this.counters,
       users,

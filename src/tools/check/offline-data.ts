@@ -4,7 +4,9 @@
  */
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { SettingsStore } from '../../config/settings-store.ts';
 import { CommandContext } from '../../engine/api/command-context.ts';
+import { CommandSettings } from '../../engine/api/command-settings.ts';
 import { Executor } from '../../engine/dispatch/executor.ts';
 import { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
@@ -61,6 +63,8 @@ export class OfflineData implements StoredState {
     const ctx = new CommandContext({
       spaces,
       shardOfSlot,
+      // The defaults are sufficient, because records do not depend on settings.
+      settings: new CommandSettings(new SettingsStore(SettingsStore.create({})), access),
       counters,
       random32,
       args: new Args(),

@@ -33,7 +33,7 @@ function tallyAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const number = longArgument(args, 2, reply);
   if (Number.isNaN(number) || !typedWrite(ctx, 1, TYPE_TALLY, reply)) return;
   // A record must not fail because the setting has changed since.
-  if (!ctx.isRecord && number > ctx.session!.server.settings.number('tally-max-number'))
+  if (!ctx.isRecord && number > ctx.settings.number('tally-max-number'))
     return reply.error('ERR the number is above tally-max-number');
   const { ks, entry, db } = ctx;
   const tallies = talliesOf(ks);
@@ -66,8 +66,6 @@ export const SAMPLE: Feature = {
       summary: 'Adds a number to a tally.',
       complexity: 'O(1)',
       arguments: [keyArgument(), integer('number')],
-      // The handler reads a setting through its session.
-      runsOnClientThread: true,
       run: tallyAdd,
     }),
     command('tally.get', 'skein 0.1.0', 2, ['readonly', 'fast'], [oneKey(1, 'RO', 'access')], {

@@ -19,7 +19,7 @@ const WITHOUT_RECORD = ['publish', 'spublish'];
 
 test(`the generator makes each write command succeed and leave a record (FUZZ_SEED=${SEED})`, async () => {
   const server = new InProcess({ shards: 2, databases: DATABASES });
-  server.parts().executor.ctx.maxBulkBytes = 2 ** 20;
+  server.run('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
   const run = (words: Words): string => server.run(...words);
   const payloads = await collectPayloads((words) => decodeReply(Buffer.from(run(words), 'latin1')));
   const generator = new CommandGenerator(new SeededChoice(SEED), payloads);

@@ -63,14 +63,15 @@ function readsOfKey(caller: Caller, key: string): Words[] {
 
 function rigWith(isCompact: boolean): VersionRig {
   const rig = new VersionRig();
-  const small = {
-    hashMaxListpackEntries: 1,
-    setMaxListpackEntries: 1,
-    setMaxIntsetEntries: 1,
-    sortedSetMaxListpackEntries: 1,
-    listMaxListpackSize: 2,
-  };
-  if (!isCompact) for (const { access } of rig.workers) Object.assign(access.limits, small);
+  const small = new Map([
+    ['hash-max-listpack-entries', 1],
+    ['set-max-listpack-entries', 1],
+    ['set-max-intset-entries', 1],
+    ['zset-max-listpack-entries', 1],
+    ['list-max-listpack-size', 2],
+  ] as const);
+  if (!isCompact) rig.settings.change(() => small);
+  rig.settings.refresh();
   return rig;
 }
 

@@ -8,12 +8,12 @@ import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
-import { readSizeLimits } from '../../../src/commands/server/size-limits-setting.ts';
 import { loadSettings } from '../../../src/config/settings-parser.ts';
 import { SettingsStore, type SettingValues } from '../../../src/config/settings-store.ts';
 import { REDIS_VERSION } from '../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../src/engine/acl/users.ts';
+import { CommandSettings } from '../../../src/engine/api/command-settings.ts';
 import { healthChecks, infoSections } from '../../../src/engine/api/feature-declarations.ts';
 import { HotKeys } from '../../../src/engine/api/session/hot-keys.ts';
 import type { ServerControl } from '../../../src/engine/api/session/server-control.ts';
@@ -381,6 +381,7 @@ export class InProcess {
       commands: COMMANDS,
       shared,
       access,
+      settings: new CommandSettings(this.settings, access),
       interests,
       journals,
       counters: counters.own(0),
@@ -410,7 +411,6 @@ export class InProcess {
       },
     });
     const { ctx } = worker;
-    ctx.maxBulkBytes = 512 * 1024 * 1024;
     if (options.replays) {
       ctx.replaysRecords = true;
       ctx.loadedMs = this.nowMs;
@@ -471,8 +471,8 @@ export class InProcess {
     this.access.usage.advance(this.nowMs);
     this.reply.resp = session.resp;
     const start = this.reply.pos;
-    readSizeLimits(this.settings, this.access.limits);
-    readEvictionSettings(this.settings, this.access.usage, this.executor.memory, this.evictor);
+    this.settings.refresh();
+    readEvictionSettings(this.settings, this.executor.memory, this.evictor);
     this.timing.refresh();
     this.unsaid.beforeCommand();
     // An earlier command that sent a request to the acceptor leaves the session parked.

@@ -166,7 +166,7 @@ function* storeCursor(
   const cursors = (): Cursors => new Cursors(ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs());
   const bytes = pages.reduce((sum, page) => sum + page.length, 0);
   yield CURSOR_SHARD;
-  const maxmemory = ctx.session!.server.settings.number('maxmemory');
+  const maxmemory = ctx.settings.number('maxmemory');
   cursors().open({ id, indexId: call.id, resp: call.reply.resp, count, total, idleMs }, bytes, maxmemory);
   for (const [i, page] of pages.entries()) {
     if (i > 0) yield CURSOR_SHARD;

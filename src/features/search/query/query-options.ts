@@ -1,5 +1,6 @@
 /** The options that decide how a query is read and run. All commands with a query share them. */
-import type { SettingsStore } from '../../../config/settings-store.ts';
+
+import type { CommandSettings } from '../../../engine/api/command-settings.ts';
 import { type Language, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
 import { SCORERS, UNLIMITED_ROWS } from '../search-settings.ts';
@@ -30,7 +31,7 @@ export class QueryOptions {
   /** FILTER and GEOFILTER of FT.SEARCH: a field, and what a query has in the brackets behind it. */
   readonly filters: (readonly [name: string, items: readonly string[]])[] = [];
 
-  constructor(settings: SettingsStore) {
+  constructor(settings: CommandSettings) {
     const maxRows = settings.number('search-max-aggregate-results');
     this.maxRows = maxRows === UNLIMITED_ROWS ? Number.POSITIVE_INFINITY : maxRows;
     this.dialect = settings.number('search-default-dialect');

@@ -14,6 +14,7 @@ import { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { REDIS_VERSION } from '../../../../src/config/version.ts';
 import { AclLog, createAclLog } from '../../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../../src/engine/acl/users.ts';
+import { CommandSettings } from '../../../../src/engine/api/command-settings.ts';
 import { HotKeys } from '../../../../src/engine/api/session/hot-keys.ts';
 import { type ServerContext, Session } from '../../../../src/engine/api/session/session.ts';
 import { SizeLogs } from '../../../../src/engine/api/session/size-logs.ts';
@@ -266,6 +267,7 @@ export class RigWorker {
       commands: COMMANDS,
       shared: rig.shared,
       access,
+      settings: new CommandSettings(rig.settings, access),
       interests,
       journals,
       clients,
@@ -300,7 +302,6 @@ export class RigWorker {
     });
     this.raft = rig.raftMemory && new RaftPlacement(new RaftWords(rig.raftMemory), made);
     if (rig.slotTable !== null) new SlotPlacement(rig.slotTable, made);
-    made.ctx.maxBulkBytes = 2 ** 29;
     this.executor = made.executor;
     this.watches = made.watches;
     this.blocked = made.blocked;

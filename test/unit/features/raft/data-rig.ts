@@ -65,8 +65,8 @@ export class DataRig {
 
   private replayExecutor(): Executor {
     const { access, executor } = this.worker;
-    const { args, reply, counters, random32, listeners, scripting } = executor.ctx;
-    const ctx = Object.assign(new CommandContext({ ...access, args, reply, counters, random32 }), {
+    const { settings, args, reply, counters, random32, listeners, scripting } = executor.ctx;
+    const ctx = Object.assign(new CommandContext({ ...access, settings, args, reply, counters, random32 }), {
       listeners,
       scripting,
     });

@@ -3,9 +3,9 @@
  * only one record.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
-import { GENERAL_POLICY, MemoryRules } from '../../engine/api/rules/memory-rules.ts';
 import { CHOICE, evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
+import { GENERAL_POLICY, MemoryRules } from './rules/memory-rules.ts';
 
 /** Returns the policies that choose by use: that of maxmemory first, then those of the rules. */
 function policiesByUse(settings: SettingsStore): { name: string; usage: number }[] {
