@@ -170,7 +170,7 @@ async function ringRow(generator: LoadGenerator, load: CoreLoad): Promise<string
   const usual: Contender = { title: '', kind: 'judged', command: await bundledSkein() };
   const [own, ring] = await measure(generator, [usual, { ...usual, skeinOptions: { 'cross-shard': 'ring' } }], load);
   const ratio = median(ring.map((run, round) => run.perSecond / own[round].perSecond)).toFixed(2);
-  return tableLine([`${load.title} -P ${load.pipeline}`, cellOf(own), cellOf(ring), ratio, goalText(0.7, ratio)]);
+  return tableLine([`${load.title} -P ${load.pipeline}`, cellOf(own), cellOf(ring), ratio]);
 }
 
 /** Returns what a new server does one second after a load has begun in which each client keeps to one slot. */
@@ -234,7 +234,7 @@ for (const load of [...LOADS, taggedLoad(clients)]) {
 if (values.only + values.servers === '')
   page.addChart('cores.svg', 'Commands per second', rateChart(SERIES, charted, conditions()));
 if (new RegExp(values.only).test('rings')) {
-  page.add('', '## Rings', '', tableHead(['', 'default', '`cross-shard ring`', 'ratio', 'goal']));
+  page.add('', '## Rings', '', tableHead(['', 'default', '`cross-shard ring`', 'ratio']));
   for (const load of LOADS.slice(0, 2)) page.add(await ringRow(generator, load));
 }
 if (new RegExp(values.only).test('the first second')) {

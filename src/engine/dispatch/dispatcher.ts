@@ -65,7 +65,6 @@ import { feedMonitors } from './monitor-feed.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
 import { CommandReplies } from './replies/command-replies.ts';
 import { ForwardedCommands } from './rings/forwarded-commands.ts';
-import { ForwardedPipelines } from './rings/forwarded-pipelines.ts';
 import { decodeForward, decodeServed, encodeServed, MESSAGE } from './rings/ring-messages.ts';
 import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
@@ -132,9 +131,6 @@ export class Dispatcher {
   readonly transport: RingTransport;
   private readonly paused: PausedCommands;
   private readonly forwarded: ForwardedCommands;
-  /** It is made when it is first needed, because most servers never forward a pipeline. */
-  private madePipelines: ForwardedPipelines | null = null;
-  private readonly deps: DispatcherDeps;
   private readonly waiting: WaitingCommands;
   /** The worker that owns each shard. */
   private readonly ownerOf: Int32Array;
@@ -144,7 +140,6 @@ export class Dispatcher {
 
   constructor(deps: DispatcherDeps) {
     const { server, executor, reply, counters, timing } = deps;
-    this.deps = deps;
     this.server = server;
     this.commands = executor.commands;
     this.executor = executor;
@@ -500,28 +495,16 @@ export class Dispatcher {
 
   // ---- other workers
 
-  get pipelines(): ForwardedPipelines {
-    const { transport, pipelineBatch, ownerOf } = this;
-    return (this.madePipelines ??= new ForwardedPipelines({
-      ...this.deps,
-      transport,
-      pipelineBatch,
-      ownerOf,
-      host: this,
-    }));
-  }
-
   /** This worker owes the others nothing, and expects nothing from them. */
   get isIdle(): boolean {
     const { waiting, forwarded, blocked, readyKeys, transport } = this;
-    if (this.madePipelines?.isEmpty === false) return false;
     return waiting.isEmpty && forwarded.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
   }
 
   /** Sends messages and wakes other threads. Call it at the end of a batch. */
   publish(): void {
     this.notifyServed();
-    if (this.madePipelines?.flush() === true || this.readyKeys.isUnsettled) this.transport.pollAgain();
+    if (this.readyKeys.isUnsettled) this.transport.pollAgain();
     this.pushes.log.wakeListeners();
     this.pushes.remoteLog?.wakeListeners();
     this.stream.wakeFeeders();
@@ -551,7 +534,6 @@ export class Dispatcher {
    */
   poll(): boolean {
     this.transport.receive(this.onMessage);
-    this.madePipelines?.runOwn();
     if (!this.executor.ctx.inScript) this.placement?.poll();
     this.waiting.retry();
     this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
@@ -564,8 +546,6 @@ export class Dispatcher {
     this.server.settings.refresh();
     this.server.users.sync();
     if (kind === MESSAGE.reply) this.forwarded.onReply(buf, start, end);
-    else if (kind === MESSAGE.runs) this.pipelines.onRuns(buf, start, end, this.transport.sender);
-    else if (kind === MESSAGE.results) this.pipelines.onResults(buf, start, end);
     else if (kind === MESSAGE.served) this.blocked.deliver(decodeServed(this.transport.worker, buf, start, end));
     else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);
   };

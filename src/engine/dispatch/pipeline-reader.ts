@@ -39,8 +39,6 @@ export class PipelineReader {
   count = 0;
   /** True once a hold of these commands has failed to begin. The others then run one by one. */
   isHoldRefused = false;
-  /** False if the commands will run on other cores, whose caches would lose what this one loads. */
-  prefetches = true;
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
@@ -93,12 +91,6 @@ export class PipelineReader {
     const next = ends[0];
     if (next < end && reader.authenticated) this.readOthers(reader, buf, next, end, db);
     return next;
-  }
-
-  /** Finds the shard of a command that `read` has found alone. That of a pipeline has it already. */
-  locateOnly(): void {
-    const command = this.commands[0];
-    if (this.count === 1 && command?.oneKey === true) this.executor.router.locateAhead(this.args[0], command.firstKey);
   }
 
   /** Makes an expected command the first one, if it is the one at buf[pos]. */
@@ -172,7 +164,7 @@ export class PipelineReader {
     const args = this.args[i];
     if (i > 0 && this.repeatsKey(args, command.firstKey, this.args[i - 1])) return;
     const shard = this.executor.router.locateAhead(args, command.firstKey);
-    if (shard >= 0 && this.prefetches) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
+    if (shard >= 0) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
   }
 
   /** Takes hash and shard from the previous command if the key is the same, which is common in pipelines. */

@@ -4,7 +4,6 @@ import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
-import { MAX_RUN_REPLY_BYTES } from '../../engine/dispatch/rings/forwarded-runs.ts';
 import type { PushHub } from '../../engine/pubsub/push-hub.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Host } from '../../env/host.ts';
@@ -42,23 +41,4 @@ export interface ConnectionThread {
   forget(session: Session): void;
   /** Logs the client's line of CLIENT LIST between two texts. */
   logClosing(session: Session, before: string, after: string): void;
-}
-
-/** Returns true if command `i`, which begins at buf[pos], goes to another worker together with those behind it. */
-export function forwards(
-  { dispatcher, limits }: ConnectionThread,
-  session: Session,
-  { args, count }: PipelineReader,
-  i: number,
-  buf: Buffer,
-  pos: number,
-  end: number,
-): boolean {
-  return (
-    i + 1 < count &&
-    args[i].located !== 0 &&
-    limits.loggedReplyBytes > MAX_RUN_REPLY_BYTES &&
-    dispatcher.isForwarded(args[i].keyShard) &&
-    dispatcher.pipelines.begin(session, buf, pos, Math.min(end, pos + limits.loggedRequestBytes - 1))
-  );
 }

@@ -37,7 +37,7 @@ import { BatchTimer } from './batch-timer.ts';
 import { recordReply, recordRequest } from './command-sizes.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
-import { type ConnectionThread, forwards } from './connection-thread.ts';
+import type { ConnectionThread } from './connection-thread.ts';
 import { LocalSocket } from './local-socket.ts';
 import type { ClientSocket } from './transport.ts';
 import { UnparsedInput } from './unparsed-input.ts';
@@ -273,7 +273,6 @@ export class Connection implements Peer, OutputOwner {
         const replyAt = reply.pos;
         const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, stopAt) : 0;
         if (ran > 1) i += ran - 1;
-        else if (ran === 0 && dispatcher.ringMode && forwards(thread, session, pipeline, i, buf, pos, end)) return pos;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];
         if (args.count === 0) continue;
@@ -414,13 +413,9 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- Peer
 
-  complete(answer: Buffer, inputBytes = 0): void {
+  complete(answer: Buffer): void {
     if (this.closed) return;
     const { session } = this;
-    if (inputBytes > 0) {
-      this.input.skip(inputBytes);
-      this.thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
-    }
     const { spliced } = session;
     const replyBytes = spliced === null ? answer : spliced.fill(answer);
     if (replyBytes === null) return;

@@ -55,12 +55,6 @@ export class UnparsedInput {
     this.forget();
   }
 
-  /** Discards the first `bytes` of the input. */
-  skip(bytes: number): void {
-    this.start += bytes;
-    if (this.start === this.end) this.drop();
-  }
-
   /** Discards all input. The buffer stays for the next input, unless it is lasting or longer than `keptBytes`. */
   rewind(keptBytes: number): void {
     if (this.buf !== null && (this.buf.length > keptBytes || isLasting(this.buf))) this.drop();

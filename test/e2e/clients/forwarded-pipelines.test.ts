@@ -1,4 +1,4 @@
-/** Pipelines with `cross-shard ring` (src/engine/dispatch/rings/forwarded-pipelines.ts). */
+/** Pipelines with `cross-shard ring` (src/engine/dispatch/rings/forwarded-commands.ts). */
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
@@ -66,12 +66,12 @@ test('clients in different databases and protocols get the replies of a server t
     expect(await infoNumber(forwarded[0], name), name).toBe(await infoNumber(direct[0], name));
 });
 
-test('the other worker runs the commands of its shards, several in a hold, and SLOWLOG names their client', async () => {
+test('the other worker runs the commands of its shards, and SLOWLOG names their client', async () => {
   const client = await (await start({ 'slowlog-log-slower-than': 0 })).connect();
   await client.must('CLIENT', 'SETNAME', 'traveller');
   await client.pipeline(KEYS.flatMap((one) => Array<Command>(10).fill(['INCR', one])));
-  const [forwarded, holds] = [await infoNumber(client, 'forwarded_commands'), await infoNumber(client, 'latch_holds')];
-  expect([forwarded % 10, forwarded > 0, forwarded < 80, holds < 80]).toEqual([0, true, true, true]);
+  const forwarded = await infoNumber(client, 'forwarded_commands');
+  expect([forwarded % 10, forwarded > 0, forwarded < 80]).toEqual([0, true, true]);
   const entries = (await client.must('SLOWLOG', 'GET', -1)) as unknown[][];
   const names = entries.filter((entry) => String(entry[3]).startsWith('INCR')).map((entry) => String(entry[5]));
   expect(names).toEqual(Array(80).fill('traveller'));

@@ -88,11 +88,8 @@ export interface ServerContext extends InfoSource {
 
 /** What a session can do with its connection. */
 export interface Peer extends PushPeer {
-  /**
-   * Sends the reply of a parked command and reads the next commands. Those in the first `inputBytes` of the kept input
-   * have run elsewhere, and are skipped.
-   */
-  complete(replyBytes: Buffer, inputBytes?: number): void;
+  /** Sends the reply of a parked command and reads the next commands. */
+  complete(replyBytes: Buffer): void;
   /** Reports that the parked command is blocked (BLPOP), so the connection must notice if the client disconnects. */
   waits(): void;
   close(): void;

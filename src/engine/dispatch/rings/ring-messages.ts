@@ -15,12 +15,10 @@
  * (BatchEffects.shown).
  *
  * `request` identifies the waiting connection of the sender of a FORWARD; the REPLY returns it.
- *
- * RUNS and RESULTS are in run-messages.ts.
  */
 import { Args } from '../../../resp/args.ts';
 
-export const MESSAGE = { forward: 1, reply: 2, served: 3, runs: 4, results: 5 } as const;
+export const MESSAGE = { forward: 1, reply: 2, served: 3 } as const;
 /**
  * How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again` means that the command
  * must run again.
