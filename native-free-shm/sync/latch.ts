@@ -244,6 +244,11 @@ export class Latch {
     return this.isSharing || (Atomics.load(this.words, this.index) & HOLDER_MASK) === this.me;
   }
 
+  /** True while this thread holds the latch in shared mode. */
+  get isShared(): boolean {
+    return this.isSharing;
+  }
+
   /** Returns true if another thread has priority for this latch. Costs one plain read. */
   wantedByOther(): boolean {
     const wanted = this.words[this.index + WANTED];

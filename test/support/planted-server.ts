@@ -58,6 +58,7 @@ export function planted(plants: readonly Plant[], env: Readonly<Record<string, s
   return {
     command: SKEIN_FROM_SOURCE,
     nodeOptions: ['--import', new URL('plant.ts', import.meta.url).href],
-    env: { ...env, ...texts, NODE_COMPILE_CACHE: PLANTED_CODE_CACHE },
+    // A planted latch fault must reach the checker that is under test.
+    env: { SKEIN_ASSERT_LATCHES: 'no', ...env, ...texts, NODE_COMPILE_CACHE: PLANTED_CODE_CACHE },
   } satisfies StartOptions;
 }

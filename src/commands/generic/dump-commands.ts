@@ -39,6 +39,7 @@ const RESTORE = command('restore', '2.6.0', -4, ['write', 'denyoom'], [oneKey(1,
 
 export const DUMP_COMMANDS: CommandSpec[] = [
   command('dump', '2.6.0', 2, ['readonly'], [oneKey(1, 'RO', 'access')], {
+    needsWorker: true,
     summary: 'Returns the value of a key in the format that RESTORE reads.',
     complexity: 'O(N*M) for N elements of M bytes on average',
     arguments: [keyArgument()],

@@ -67,6 +67,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     run: exists,
   }),
   command('touch', '3.2.1', -2, ['readonly', 'fast'], [keysFrom(1, 'RO')], {
+    needsWorker: true,
     summary: 'Updates the access time of keys and counts those that exist.',
     complexity: 'O(N) for N keys',
     arguments: [manyKeys],
@@ -145,10 +146,24 @@ export const KEYS_COMMANDS: CommandSpec[] = [
   }),
   container('generic', 'object', '2.2.3', 'Container of commands about how values are stored.', [
     objectSubcommand('encoding', '2.2.3', 'Returns the internal encoding of a value.', objectEncoding),
-    objectSubcommand('freq', '4.0.0', 'Returns the logarithmic LFU counter of a key.', objectFreq),
-    objectSubcommand('idletime', '2.2.3', 'Returns the seconds since a key was last used.', objectIdletime),
+    {
+      ...objectSubcommand('freq', '4.0.0', 'Returns the logarithmic LFU counter of a key.', objectFreq),
+      needsWorker: true,
+    },
+    {
+      ...objectSubcommand('idletime', '2.2.3', 'Returns the seconds since a key was last used.', objectIdletime),
+      needsWorker: true,
+    },
     objectSubcommand('refcount', '2.2.3', 'Returns the number of references to a value.', objectRefcount),
-    objectSubcommand('version', 'skein 0.1.0', 'Returns a text that changes whenever the key does.', objectVersion),
+    {
+      ...objectSubcommand(
+        'version',
+        'skein 0.1.0',
+        'Returns a text that changes whenever the key does.',
+        objectVersion,
+      ),
+      needsWorker: true,
+    },
     helpCommand('OBJECT', '6.2.0', 'generic', KEYSPACE, OBJECT_HELP),
   ]),
 ];

@@ -107,13 +107,15 @@ export class AttachedThreads {
     const slot = this.freeSlots.pop() ?? createSlot(threads.size);
     worker.access.readers.admit(slot.reader);
     threads.set(number, new ServedThread(worker, slot, name));
-    const { shared, journal, settings } = worker.start;
+    const { shared, journal, settings, hotKeys, pubsub } = worker.start;
     return {
       control: this.share.control,
       slot,
       shared,
       journal,
       settings,
+      hotKeys: { control: hotKeys.control },
+      eventLog: { control: pubsub.log.control },
       time: this.host.clock.memory,
       replica: this.replica,
     };

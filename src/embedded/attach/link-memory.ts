@@ -1,8 +1,10 @@
 /** What a server and its attached threads share besides the data, and what they send each other to begin. */
+
 import type { MessagePort } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { createRingMemory, resetRing } from '../../../native-free-shm/sync/ring.ts';
 import type { SettingsMemory } from '../../config/settings-store.ts';
+import { COMMAND_CAPACITY } from '../../engine/stats/command-stats.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
@@ -72,10 +74,13 @@ export interface SlotMemory {
   readonly requests: SharedArrayBuffer;
   readonly replies: SharedArrayBuffer;
   readonly touches: SharedArrayBuffer;
+  /** The number of its local reads as Float64 by command id, and the ring of their durations (attached-calls.ts). */
+  readonly callCounts: SharedArrayBuffer;
+  readonly callReports: SharedArrayBuffer;
 }
 
 const RING_BYTES = 128 * 1024;
-const TOUCH_RING_BYTES = 64 * 1024;
+const REPORT_RING_BYTES = 64 * 1024;
 
 /** Returns the doorbells, counters and rings of one attached thread. `reader` is the number of its reader flag. */
 export function createSlot(reader: number): SlotMemory {
@@ -85,7 +90,9 @@ export function createSlot(reader: number): SlotMemory {
     counters: new SharedArrayBuffer(COUNTER_NAMES.length * 8),
     requests: createRingMemory(RING_BYTES),
     replies: createRingMemory(RING_BYTES),
-    touches: createRingMemory(TOUCH_RING_BYTES),
+    touches: createRingMemory(REPORT_RING_BYTES),
+    callCounts: new SharedArrayBuffer(COMMAND_CAPACITY * 8),
+    callReports: createRingMemory(REPORT_RING_BYTES),
   };
 }
 
@@ -103,9 +110,9 @@ export function bellOf(slot: SlotMemory): { ring(): void } {
 }
 
 /** Discards whatever a dead thread has left in its slot. */
-export function resetSlot({ words, counters, requests, replies, touches }: SlotMemory): void {
-  for (const memory of [words, counters]) new Uint8Array(memory).fill(0);
-  for (const ring of [requests, replies, touches]) resetRing(ring);
+export function resetSlot({ words, counters, requests, replies, touches, callCounts, callReports }: SlotMemory): void {
+  for (const memory of [words, counters, callCounts]) new Uint8Array(memory).fill(0);
+  for (const ring of [requests, replies, touches, callReports]) resetRing(ring);
 }
 
 /** All that a thread needs to use a server. */
@@ -115,6 +122,9 @@ export interface Admission {
   readonly shared: SharedMemory;
   readonly journal: JournalMemory;
   readonly settings: SettingsMemory;
+  /** The control words of HOTKEYS and of the event log. They tell whether a tool needs to see every command. */
+  readonly hotKeys: { readonly control: SharedArrayBuffer };
+  readonly eventLog: { readonly control: SharedArrayBuffer };
   /** The server's clock. */
   readonly time: SharedArrayBuffer;
   /** It is null if the server was created without a master. */

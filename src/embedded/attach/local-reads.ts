@@ -18,9 +18,10 @@ import { SettingsStore } from '../../config/settings-store.ts';
 import type { Command } from '../../engine/api/command.ts';
 import { CommandSettings } from '../../engine/api/command-settings.ts';
 import { REACH } from '../../engine/api/spec/command-info.ts';
-import { FLAG } from '../../engine/api/spec/spec.ts';
+import { fitsAttachedRead, stateAllowsAttachedRead } from '../../engine/dispatch/gate.ts';
 import { SEVERAL_SHARDS, ShardRouter } from '../../engine/dispatch/shard-router.ts';
 import { TOLERANCE_MS } from '../../engine/dispatch/shard-time.ts';
+import { COUNTER, COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { systemFiles } from '../../env/files.ts';
 import { quickRandom32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
@@ -30,32 +31,18 @@ import { commandsNamedBy } from '../../server/threads/command-names.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { POLICY } from '../../storage/journal/journal-memory.ts';
 import { KeyUsage } from '../../storage/keyspace/key-usage.ts';
-import {
-  INTEREST,
-  PROCESS,
-  READ_GATE_BITS,
-  SHARD,
-  SHARD_F64,
-  ShardHeader,
-  STATE,
-} from '../../storage/shard/shared-memory.ts';
+import { INTEREST, PROCESS, SHARD, SHARD_F64, ShardHeader } from '../../storage/shard/shared-memory.ts';
 import { SizeLimits } from '../../storage/types/size-limits.ts';
+import { CallReporter } from './attached-calls.ts';
 import type { Admission } from './link-memory.ts';
 import { ReadOnlyContext, readOnlySpaces } from './read-only-shards.ts';
 import type { ReadReporter } from './read-reports.ts';
 
-/** These only read, but need what only the server has: the latest use of a key, versions, or the client. */
-const NEEDS_MORE_THAN_KEYS = /^(touch|dump|clusterscan|object\|(freq|idletime|version))$/;
-const UNUSUAL_STATES = READ_GATE_BITS | STATE.asyncLoading | STATE.shuttingDown;
+const HITS = COUNTER.keyspaceHits;
+const MISSES = COUNTER.keyspaceMisses;
+const MINUS = 45;
 /** A latch that is still taken after these spins, some tens of microseconds, may be held for long. */
 const SPINS = 500;
-
-/** Returns true if an attached thread tries to run the command itself. */
-export function runsLocally({ flagBits, run, session, fullName, spec, hasSteps }: Command): boolean {
-  // Work in steps is too long for one raised flag. Indexes and cursors, which have no keys, change when they are read.
-  if (hasSteps || (spec.module !== undefined && spec.keys.length === 0)) return false;
-  return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && !NEEDS_MORE_THAN_KEYS.test(fullName);
-}
 
 /** One attached thread's object. It has one reply buffer, so a reply is valid only until the next `run`. */
 export class LocalReads {
@@ -64,6 +51,7 @@ export class LocalReads {
   private readonly ctx: ReadOnlyContext;
   private readonly router: ShardRouter;
   private readonly reporter: ReadReporter;
+  private readonly calls: CallReporter;
   private readonly settings: SettingsStore;
   private readonly journals: readonly Journal[];
   private readonly flags: ReaderFlags;
@@ -73,7 +61,8 @@ export class LocalReads {
   private readonly isLocal: readonly boolean[];
 
   /** `wallMs` reads the clock of the server. */
-  constructor({ shared, journal, settings, slot }: Admission, reporter: ReadReporter, wallMs: () => number) {
+  constructor(admission: Admission, reporter: ReadReporter, wallMs: () => number) {
+    const { shared, journal, settings, slot } = admission;
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     const limits = new SizeLimits();
     const usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
@@ -86,7 +75,10 @@ export class LocalReads {
       args: new Args(),
       reply: this.reply,
     };
-    const ctx = new ReadOnlyContext({ ...parts, counters: reporter.counters, random32: quickRandom32 }, reporter);
+    const ctx = new ReadOnlyContext(
+      { ...parts, counters: new Float64Array(COUNTER_NAMES.length), random32: quickRandom32 },
+      reporter,
+    );
     const headers = shared.shards.map(({ header }) => new ShardHeader(header));
     ctx.process = new Int32Array(shared.process);
     ctx.headerWords = headers.map(({ i32 }) => i32);
@@ -94,6 +86,7 @@ export class LocalReads {
     this.ctx = ctx;
     this.router = new ShardRouter(ctx, hasher);
     this.reporter = reporter;
+    this.calls = new CallReporter(admission, this.settings, wallMs);
     this.wallMs = wallMs;
     this.journals = spaces.map(({ shard }) => new Journal(journal, shard, systemFiles));
     this.flags = new ReaderFlags(shared.readers);
@@ -102,7 +95,7 @@ export class LocalReads {
     // The server does not know a renamed command by the name that the methods use, and has the error for that.
     const commands = commandsNamedBy(COMMANDS, this.settings.text('rename-command'));
     this.isLocal = commands.byId.map(
-      (command) => runsLocally(command) && commands.byName(command.fullName) === command,
+      (command) => fitsAttachedRead(command) && commands.byName(command.fullName) === command,
     );
   }
 
@@ -111,13 +104,30 @@ export class LocalReads {
     if (!this.isLocal[command.id] || !command.arityFits(args.count)) return false;
     if (db >= this.ctx.spaces[0].databases || command.spec.readsUnnamedKeys?.(args)) return false;
     this.settings.refresh();
+    if (this.calls.needsServer) return false;
     args.located = 0;
     const shard = this.router.route(command, args, db);
     if (shard < SEVERAL_SHARDS) return false;
     const clockMs = this.wallMs();
+    const began = this.calls.beginCall(command);
+    // The counters of a read that the server repeats must not be reported.
+    const { counters } = this.ctx;
+    counters[HITS] = counters[MISSES] = 0;
+    if (!this.readUnderFlag(command, args, db, shard, clockMs) || this.mustBeReported()) return false;
+    this.calls.endCall(command, args, this.reply.pos, began, clockMs);
+    this.reporter.finish(counters[HITS], counters[MISSES]);
+    return true;
+  }
+
+  /** Returns true if the server must repeat the last read, to count its error or to publish a `keymiss` event. */
+  private mustBeReported(): boolean {
+    const { settings, counters } = this.ctx;
+    return this.reply.buf[0] === MINUS || (settings.signalsMisses && counters[MISSES] > 0);
+  }
+
+  private readUnderFlag(command: Command, args: Args, db: number, shard: number, clockMs: number): boolean {
     try {
-      if (!this.enter(shard === SEVERAL_SHARDS ? ALL_LATCHES : shard) || !this.read(command, args, db, clockMs))
-        return false;
+      return this.enter(shard === SEVERAL_SHARDS ? ALL_LATCHES : shard) && this.read(command, args, db, clockMs);
     } catch {
       // Besides a refusal this may be a handler's own exception. The server then meets it, too, and answers with its
       // error.
@@ -126,8 +136,6 @@ export class LocalReads {
     } finally {
       this.flags.lower(this.flagWord);
     }
-    this.reporter.finish();
-    return true;
   }
 
   /** Raises the flag at a moment when the command's latches are free. Returns false if they stay taken. */
@@ -151,7 +159,7 @@ export class LocalReads {
   private read(command: Command, args: Args, db: number, clockMs: number): boolean {
     const { ctx, reply } = this;
     const { held, heldCount } = ctx;
-    if ((ctx.process![PROCESS.state] & UNUSUAL_STATES) !== 0) return false;
+    if (!stateAllowsAttachedRead(ctx.process![PROCESS.state])) return false;
     let nowMs = clockMs;
     let isJournalled = false;
     for (let i = 0; i < heldCount; i++) {

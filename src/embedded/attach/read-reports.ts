@@ -8,6 +8,7 @@
  *
  *   a touch:  Int32 database | Int32 hash | the key          the kind of the message is the shard
  */
+
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
@@ -16,6 +17,7 @@ import type { Timer } from '../../env/host.ts';
 import type { Args } from '../../resp/args.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
+import { CallCollector } from './attached-calls.ts';
 import { SLOT, type SlotMemory } from './link-memory.ts';
 
 const COLLECT_MS = 20;
@@ -23,11 +25,13 @@ const COLLECT_MS = 20;
 const MAX_TOUCHES = 4096;
 const HEADER_BYTES = 8;
 const HAS_REPORT = SLOT.hasReport;
-const REPORTED = [COUNTER.commandsProcessed, COUNTER.keyspaceHits, COUNTER.keyspaceMisses];
+const HITS = COUNTER.keyspaceHits;
+const MISSES = COUNTER.keyspaceMisses;
+const REPORTED = [HITS, MISSES];
 
 /** The attached thread's end. */
 export class ReadReporter {
-  readonly counters: Float64Array;
+  private readonly counters: Float64Array;
   private readonly words: Int32Array;
   private readonly touches: RingWriter;
   private readonly serverBell: Doorbell;
@@ -52,9 +56,10 @@ export class ReadReporter {
     return true;
   }
 
-  /** Counts a read that has been answered. */
-  finish(): void {
-    this.counters[COUNTER.commandsProcessed]++;
+  /** Publishes the reports of a read that has been answered. */
+  finish(hits: number, misses: number): void {
+    this.counters[HITS] += hits;
+    this.counters[MISSES] += misses;
     this.touches.publish();
     if (Atomics.load(this.words, HAS_REPORT) !== 0) return;
     Atomics.store(this.words, HAS_REPORT, 1);
@@ -69,11 +74,14 @@ export class ReadCollector {
   private readonly counters: Float64Array;
   private readonly collected = REPORTED.map(() => 0);
   private readonly touches: RingReader;
+  private readonly calls: CallCollector;
   private timer: Timer | null = null;
   /** The uptime of the last collection, in ms. */
   private collectedMs = 0;
 
-  constructor(slot: SlotMemory, worker: WorkerThread) {
+  /** SLOWLOG shows `name` as the client's name. */
+  constructor(slot: SlotMemory, worker: WorkerThread, name: string) {
+    this.calls = new CallCollector(slot, worker, name);
     this.worker = worker;
     this.words = new Int32Array(slot.words);
     this.counters = new Float64Array(slot.counters);
@@ -108,6 +116,7 @@ export class ReadCollector {
       worker.counters[counter] += count - collected[i];
       collected[i] = count;
     }
+    this.calls.collect();
     this.touches.drain(this.onTouch, MAX_TOUCHES);
   }
 

@@ -35,7 +35,7 @@ export class ServedThread {
     this.bell = bellOf(slot);
     const accept = (channel: Channel): void => this.connect(channel);
     this.channels = new Channels({ input: slot.requests, output: slot.replies, bell: this.bell, accept });
-    this.reads = new ReadCollector(slot, worker);
+    this.reads = new ReadCollector(slot, worker, name);
   }
 
   /** Runs what the thread has sent. Returns true if there is more. */

@@ -33,9 +33,9 @@ import { mustWait } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection } from './command-runner.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import { type ByteStream, DbConnection, withCause } from './db-connection.ts';
+import { GetFastPath } from './get-fast-path.ts';
 import { LoopUpkeep } from './loop-upkeep.ts';
 import { makeOwnClient } from './own-client.ts';
-import { QuietCommands } from './quiet-commands.ts';
 import { replyValue } from './reply-values.ts';
 import type { Request } from './request.ts';
 import { checkSize, SMALL_BYTES } from './request-size.ts';
@@ -58,15 +58,15 @@ export class LocalRunner implements CommandRunner {
   private readonly host: EmbeddedHost;
   private readonly upkeep: LoopUpkeep;
   private readonly pool: ConnectionPool;
-  private readonly quiet: QuietCommands;
+  private readonly fastPath: GetFastPath;
+  /** With `rename-command`, only the dispatcher knows which command a name stands for. */
+  private readonly hasRenames: boolean;
   private readonly databases: number;
   /** Null before the first call, and after the server has closed it (CLIENT KILL, a limit). */
   private connection: Connection | null = null;
   /** A reply that has come through the outbox. */
   private answer: Buffer | null = null;
   private isRunning = false;
-  /** True if the last command has gone the short way. */
-  private wasQuiet = false;
   /** True if a connection with watched keys has been closed, so that its transaction must not run. */
   private hasLostWatch = false;
   private isWatching = false;
@@ -77,7 +77,8 @@ export class LocalRunner implements CommandRunner {
     this.worker = worker;
     this.host = host;
     this.upkeep = new LoopUpkeep(worker, acceptor);
-    this.quiet = new QuietCommands(worker);
+    this.fastPath = new GetFastPath(worker);
+    this.hasRenames = worker.settings.text('rename-command') !== '';
     this.databases = worker.settings.number('databases');
     const connect = (): ByteStream => {
       if (host.hasEnded) throw this.closedError();
@@ -85,7 +86,7 @@ export class LocalRunner implements CommandRunner {
     };
     this.pool = new ConnectionPool((db) => new DbConnection(connect(), db, () => this.closedError()));
     // The program may keep its `db`. Each call asks `hasEnded` before it uses one of these.
-    host.afterThreads(() => Object.assign(this, { worker: null, upkeep: null, quiet: null, connection: null }));
+    host.afterThreads(() => Object.assign(this, { worker: null, upkeep: null, fastPath: null, connection: null }));
   }
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
@@ -107,7 +108,8 @@ export class LocalRunner implements CommandRunner {
     this.isRunning = true;
     try {
       const { command } = request;
-      if (command === this.quiet.getCommand && !request.wantsBuffers) return this.runGet(this.begin(request), request);
+      if (command === this.fastPath.command && !request.wantsBuffers && !this.hasRenames)
+        return this.runGet(this.begin(request), request);
       if (command?.spec.group === 'transactions') return this.runWatch(request);
       const session = this.begin(request);
       return request.frames === 1 ? this.runOne(session, request) : this.runTransaction(session, request);
@@ -128,7 +130,7 @@ export class LocalRunner implements CommandRunner {
   private runGet(session: Session, request: Request): unknown {
     let text: string | null | undefined;
     try {
-      text = this.quiet.get(session, request.args);
+      text = this.fastPath.get(session, request.args);
     } catch (error) {
       throw this.failure(error);
     }
@@ -181,7 +183,7 @@ export class LocalRunner implements CommandRunner {
     } finally {
       reply.rewind(start);
       // Even a read has something for replicas, if it has removed a key that had expired.
-      if (!this.wasQuiet || this.worker.executor.ctx.records.isStreaming) this.publish();
+      this.publish();
     }
   }
 
@@ -224,12 +226,11 @@ export class LocalRunner implements CommandRunner {
       args.located = 0;
       reply.resp = 3;
       reply.max = start + this.maxReplyBytes;
-      this.wasQuiet = single !== null && this.quiet.run(session, single, args, reply);
-      const verdict = this.wasQuiet ? ANSWERED : dispatcher.dispatch(session, args);
+      const isKnown = single?.oneKey === true && !this.hasRenames;
+      const verdict = isKnown ? dispatcher.dispatchCommand(session, single, args) : dispatcher.dispatch(session, args);
       const fits = !reply.isCut && reply.pos <= reply.max;
       reply.max = Number.POSITIVE_INFINITY;
       if (verdict !== ANSWERED) return false;
-      if (fits && this.wasQuiet) return true;
       if (fits && this.isStored()) {
         executor.batch.clear();
         return true;

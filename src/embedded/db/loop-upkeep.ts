@@ -47,7 +47,7 @@ export class LoopUpkeep {
     this.callsLeft = CALLS_PER_READING;
     const { uptimeMs } = worker.host.clock;
     const nowMs = uptimeMs();
-    worker.timing.endAlertIfDue(nowMs);
+    worker.timing.tick(nowMs);
     if (this.dueMs === Number.POSITIVE_INFINITY) {
       this.dueMs = nowMs + UPKEEP_MS;
       worker.host.soon(this.recordTurn);
@@ -58,7 +58,7 @@ export class LoopUpkeep {
       // Only pages that are first used after this become huge, and programs often load all their data in one loop.
       this.acceptor.freePages.askForHugePages();
       this.serveOthers();
-      this.dueMs = uptimeMs() + UPKEEP_MS;
+      this.dueMs = worker.timing.now() + UPKEEP_MS;
     }
   }
 

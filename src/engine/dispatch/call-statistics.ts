@@ -1,21 +1,243 @@
+/**
+ * Per-command accounting, like Valkey's `call()`. Every execution path reports its commands here, and nothing else
+ * counts a command or shows it to MONITOR.
+ *
+ *   beginCall ──► total_commands_processed, CLIENT LIST, MONITOR
+ *   endCall   ──► INFO commandstats and errorstats; through CommandTiming: SLOWLOG, COMMANDLOG, LATENCY, HOTKEYS
+ *
+ * A command that is parked after `beginCall` ends with `endParkedCall`. Pipeline batches use BatchedCalls.
+ */
+import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ServerContext } from '../api/session/session.ts';
+import type { CommandContext } from '../api/command-context.ts';
+import type { ServerContext, Session } from '../api/session/session.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
+import { isSecretArgument } from '../api/spec/secret-arguments.ts';
+import { FLAG } from '../api/spec/spec.ts';
+import type { EventLog } from '../pubsub/event-log.ts';
+import { appendMonitorLine } from '../pubsub/monitor-lines.ts';
+import type { CommandStats } from '../stats/command-stats.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+import { CALLER, type Caller, type CommandTiming, LARGE_CALL_BYTES } from './command-timing.ts';
 
+// V8 compiles a constant of this module to an immediate, but not an import.
+const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
+const LARGE_BYTES = LARGE_CALL_BYTES;
+const CLIENT = CALLER.client;
+const HIDDEN_FROM_MONITOR = FLAG.skip_monitor | FLAG.admin;
 const MINUS = 45;
+/** What `beginCall` returns instead of an uptime for a call that is not timed. */
+const UNTIMED = 0;
+
+/** The accounting of one worker. In all methods, `start` is where the command's reply begins in `reply`. */
+export class CallStatistics {
+  readonly timing: CommandTiming;
+  private readonly server: ServerContext;
+  private readonly commandStats: CommandStats;
+  private readonly counters: Float64Array;
+  private readonly eventLog: EventLog;
+  private readonly countdown: Int32Array;
+
+  /** `counters` are this thread's counters. */
+  constructor(server: ServerContext, timing: CommandTiming, counters: Float64Array) {
+    this.server = server;
+    this.timing = timing;
+    this.commandStats = server.commandStats;
+    this.counters = counters;
+    this.eventLog = server.pushes.log;
+    this.countdown = timing.countdown;
+  }
+
+  /** False while a client uses MONITOR. Every command must then pass `beginCall`. */
+  get allowsBatches(): boolean {
+    return !this.eventLog.anyMonitor;
+  }
+
+  /** Begins an admitted command. Call it once, not for each attempt. Returns `began` for `endCall`. */
+  beginCall(session: Session, command: CommandInfo, args: Args, caller: Caller = CLIENT): number {
+    this.counters[COMMANDS_PROCESSED]++;
+    return this.beginBackgroundCall(session, command, args, caller);
+  }
+
+  /**
+   * Works like `beginCall`, but leaves total_commands_processed unchanged. A heartbeat uses it, because an increase of
+   * that counter ends idle mode.
+   */
+  beginBackgroundCall(session: Session, command: CommandInfo, args: Args, caller: Caller = CLIENT): number {
+    session.newCommands++;
+    if (caller === CLIENT) session.lastCommand = command.id;
+    // As in Redis, MONITOR shows EXEC after its commands.
+    if (this.eventLog.anyMonitor && !command.runsTransaction) this.feedMonitors(session, command, args, caller);
+    return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
+  }
+
+  /** Returns a new `began` for another attempt of a call, so that its duration excludes the time it has waited. */
+  resumeCall(began: number): number {
+    return began === UNTIMED ? UNTIMED : this.timing.now();
+  }
+
+  /**
+   * Ends a command that has written its reply. `isErrorCounted` is true if a script has returned the error of one of
+   * its commands, which INFO errorstats contains already.
+   */
+  endCall(
+    session: Session,
+    command: CommandInfo,
+    args: Args,
+    reply: ReplyWriter,
+    start: number,
+    began: number,
+    caller: Caller = CLIENT,
+    isErrorCounted = false,
+  ): void {
+    const replyBytes = reply.pos - start;
+    if (began !== UNTIMED) this.timing.end(command, args, began, session, replyBytes, caller);
+    else if (replyBytes + args.ends[args.count - 1] - args.starts[0] >= LARGE_BYTES)
+      this.timing.endLarge(command, args, session, replyBytes, caller);
+    if (command.runsTransaction && this.eventLog.anyMonitor) this.feedMonitors(session, command, args, caller);
+    this.countReply(command, reply, start, isErrorCounted);
+  }
+
+  /** Works like `endCall` for a command that has waited or was blocked. Its execution took `ms`. */
+  endParkedCall(
+    session: Session,
+    command: CommandInfo,
+    args: Args,
+    reply: ReplyWriter,
+    start: number,
+    ms: number,
+    caller: Caller,
+    isErrorCounted = false,
+  ): void {
+    this.timing.record(command, args, ms, true, session, reply.pos - start, caller);
+    if (command.runsTransaction && this.eventLog.anyMonitor) this.feedMonitors(session, command, args, caller);
+    this.countReply(command, reply, start, isErrorCounted);
+  }
+
+  /** Ends a command that has no duration on this thread, such as a command that another worker has run and timed. */
+  countReply(command: CommandInfo, reply: ReplyWriter, start: number, isErrorCounted = false): void {
+    const failed = isErrorReply(reply, start);
+    this.commandStats.called(command.id, failed);
+    if (failed && !isErrorCounted) this.server.errorStats.count(reply.buf, start + 1, reply.pos);
+  }
+
+  /** Counts a command that the gate has refused. `command` is null if it is unknown. */
+  countRejection(command: CommandInfo | null, reply: ReplyWriter, start: number): void {
+    this.server.errorStats.count(reply.buf, start + 1, reply.pos);
+    if (command !== null) this.commandStats.rejected(command.id);
+  }
+
+  /** Counts `count` commands of a client that have not passed `beginCall`. `last` is the last of them. */
+  countProcessed(session: Session, count: number, last: CommandInfo): void {
+    this.counters[COMMANDS_PROCESSED] += count;
+    session.newCommands += count;
+    session.lastCommand = last.id;
+  }
+
+  /** Counts successful calls of one command that an attached thread has run. */
+  countAttachedCalls(command: CommandInfo, count: number): void {
+    this.counters[COMMANDS_PROCESSED] += count;
+    this.commandStats.called(command.id, false, count);
+  }
+
+  /** Returns true if the next call of a command needs nothing but `countUnobservedCall`. */
+  isUnobserved(command: CommandInfo): boolean {
+    return this.countdown[command.id] > 0 && !this.eventLog.anyMonitor;
+  }
+
+  /** Counts a small, successful call that has written no reply, after `isUnobserved` has returned true. */
+  countUnobservedCall(session: Session, command: CommandInfo): void {
+    this.countdown[command.id]--;
+    this.countProcessed(session, 1, command);
+    this.commandStats.called(command.id, false);
+  }
+
+  /** As in Redis, MONITOR omits administrative commands, and shows EVAL although it has the flag skip_monitor. */
+  private feedMonitors(session: Session, command: CommandInfo, args: Args, caller: Caller): void {
+    if (((command.flagBits & HIDDEN_FROM_MONITOR) !== 0 && !command.isScript) || this.server.loading) return;
+    const address = session.isUnixSocket ? `unix:${session.addr.replace(/:0$/, '')}` : session.addr;
+    const origin = caller === CALLER.script ? 'lua' : address;
+    const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
+    appendMonitorLine(this.eventLog, this.server.clockMicros(), session.db, origin, args, isSecret);
+  }
+}
+
+function isErrorReply(reply: ReplyWriter, start: number): boolean {
+  return reply.pos > start && reply.buf[start] === MINUS;
+}
+
+/** A call that was timed under the latches of a batch. */
+interface TimedCall {
+  command: CommandInfo;
+  args: Args;
+  ms: number;
+  isExact: boolean;
+  replyBytes: number;
+}
 
 /**
- * Counts a call for INFO commandstats and errorstats. Its reply begins at `start`. `isErrorCounted` is true if a script
- * returned the error of one of its commands, which is counted already.
+ * The batched form of `beginCall` and `endCall`. Under the latches it only counts and reads the clock. `flush` does the
+ * rest after their release, so other workers wait less.
  */
-export function countCall(
-  { commandStats, errorStats }: ServerContext,
-  command: CommandInfo,
-  reply: ReplyWriter,
-  start: number,
-  isErrorCounted: boolean,
-): void {
-  const failed = reply.pos > start && reply.buf[start] === MINUS;
-  commandStats.called(command.id, 0, failed);
-  if (failed && !isErrorCounted) errorStats.count(reply.buf, start + 1, reply.pos);
+export class BatchedCalls {
+  /** The time that the timed calls of the batch have taken so far. */
+  timedMs = 0;
+  private readonly timing: CommandTiming;
+  private readonly commandStats: CommandStats;
+  private readonly countdown: Int32Array;
+  private readonly held: Int32Array;
+  private readonly timed: TimedCall[] = [];
+  private timedCount = 0;
+  /** The index of the command after the last timed one. That command can begin at the last clock reading. */
+  private indexAfterTimed = -1;
+
+  constructor(timing: CommandTiming, commandStats: CommandStats, ctx: CommandContext) {
+    this.timing = timing;
+    this.commandStats = commandStats;
+    this.countdown = timing.countdown;
+    this.held = ctx.held;
+  }
+
+  /** Begins the command with this index in its pipeline. Returns `began` for either form of `endCall`. */
+  beginCall(command: CommandInfo, index: number): number {
+    return --this.countdown[command.id] < 0 ? this.timing.begin(command.id, index === this.indexAfterTimed) : UNTIMED;
+  }
+
+  /**
+   * Ends a command. Returns false, with nothing counted, if the reply is an error or large. The batch must then end,
+   * and pass the command to `CallStatistics.endCall` after `flush`.
+   */
+  endCall(command: CommandInfo, args: Args, reply: ReplyWriter, start: number, began: number, index: number): boolean {
+    const replyBytes = reply.pos - start;
+    if (replyBytes >= LARGE_BYTES || isErrorReply(reply, start)) return false;
+    this.commandStats.called(command.id, false);
+    if (began !== UNTIMED) this.keepTimed(command, args, replyBytes, began, index);
+    return true;
+  }
+
+  private keepTimed(command: CommandInfo, args: Args, replyBytes: number, began: number, index: number): void {
+    const call = (this.timed[this.timedCount++] ??= { command, args, ms: Number.NaN, isExact: false, replyBytes });
+    call.command = command;
+    call.args = args;
+    call.ms = this.timing.stop(began);
+    call.isExact = this.timing.isExact(command.id);
+    call.replyBytes = replyBytes;
+    this.timedMs += call.ms;
+    this.indexAfterTimed = index + 1;
+  }
+
+  /** Records the timed calls of the batch. Their arguments must still be valid. */
+  flush(session: Session): void {
+    if (this.timedCount === 0) return;
+    const lastShard = this.held[0];
+    for (let i = 0; i < this.timedCount; i++) {
+      const { command, args, ms, isExact, replyBytes } = this.timed[i];
+      // CommandTiming charges the time to the shard in `held`.
+      this.held[0] = args.keyShard;
+      this.timing.record(command, args, ms, isExact, session, replyBytes, CLIENT);
+    }
+    this.held[0] = lastShard;
+    this.timedCount = this.timedMs = 0;
+    this.indexAfterTimed = -1;
+  }
 }

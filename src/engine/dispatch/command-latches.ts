@@ -2,11 +2,14 @@
  * The latches of a command's shards (`ctx.held`): taken in ascending order, all or none (rule "latch protocol",
  * rule "wait without latches").
  */
+
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import { LatchAssertions } from './latch-assertions.ts';
 
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
@@ -22,12 +25,15 @@ export interface CommandLatchDeps {
   /** This thread's doorbell. */
   doorbell: Doorbell;
   uptimeMs: () => number;
+  /** Ends the process; never returns. */
+  fail: (error: unknown) => never;
 }
 
 /** Takes and releases the latches that `ctx.held` names at the time of the call, so that must not change in between. */
 export class CommandLatches {
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
+  readonly assertions: LatchAssertions;
   /** A command of the master of this replica waits with this thread's priority. */
   keepsPriority = false;
   private readonly ctx: CommandContext;
@@ -43,6 +49,7 @@ export class CommandLatches {
     this.latchPriority = deps.latchPriority;
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;
+    this.assertions = new LatchAssertions(deps.latches, deps.fail);
     this.wanted = deps.latches.slice();
   }
 
@@ -52,6 +59,7 @@ export class CommandLatches {
    */
   acquire(shares = false): boolean {
     const { ctx, latches } = this;
+    if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
     for (let i = 0; i < ctx.heldCount; i++) {
       const latch = latches[ctx.held[i]];
       if ((shares ? latch.tryShare() : latch.tryAcquire(false)) || this.spin(latch, shares)) continue;
@@ -65,6 +73,7 @@ export class CommandLatches {
   /** Works like `acquire` with `shares` for a command that has waited: it neither spins nor counts as waiting again. */
   shareIfFree(): boolean {
     const { ctx, latches } = this;
+    if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
     for (let i = 0; i < ctx.heldCount; i++) {
       if (latches[ctx.held[i]].tryShare()) continue;
       while (--i >= 0) latches[ctx.held[i]].release();
@@ -90,6 +99,7 @@ export class CommandLatches {
    */
   acquireWaiting(priority: boolean): boolean {
     const { ctx, wanted } = this;
+    if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
     for (let i = 0; i < ctx.heldCount; i++) wanted[i] = this.latches[ctx.held[i]];
     if (priority && this.latchPriority.request()) {
       this.latchPriority.want(wanted, ctx.heldCount);

@@ -1,13 +1,15 @@
 /**
- * How long commands take: INFO commandstats and latencystats, SLOWLOG, the LATENCY events `command`, `fast-command` and
- * `command-unblocking`.
+ * How long commands take: INFO commandstats and latencystats, SLOWLOG, COMMANDLOG, HOTKEYS, and the LATENCY events
+ * `command`, `fast-command` and `command-unblocking`. The execution paths reach it through call-statistics.ts.
  *
  * Two readings of the clock cost as much as a small command, so not every call is timed:
  *
  *   exact    All calls of a command that is not *quick* (Redis's flag `fast`, or `isQuick` in its specification), and
  *            all calls that waited. The first WARM_CALLS of a quick command, also after CONFIG RESETSTAT. All calls
- *            while `slowlog-log-slower-than` is below ALL_BELOW_MICROS, or while the thread is alert.
+ *            while `needsEveryCall` is true, while HOTKEYS tracks without sampling, or while the thread is alert.
  *   sampled  One call in SAMPLE_EVERY of a quick command; it represents the others in the statistics.
+ *   large    An untimed call whose request and reply reach LARGE_CALL_BYTES. Size is what makes a quick command slow,
+ *            so SLOWLOG and LATENCY get the time since the last clock reading, which is an upper bound.
  *   segment  The commands of a batch between two readings of the clock (Connection). The time that no timed command
  *            took was spent in untimed commands or in parsing. If it exceeds the limit of SLOWLOG or LATENCY, a quick
  *            command was slow. If the segment had one command, that is recorded; else the slow one is unknown, and the
@@ -21,10 +23,11 @@
  *              often, would raise the mean.
  */
 
+import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
-import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { SAMPLE_EVERY } from '../api/session/hot-keys.ts';
+import { requestBytes, SAMPLE_EVERY } from '../api/session/hot-keys.ts';
+import { loggedFrom, type SizeLogs } from '../api/session/size-logs.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { isSecretArgument } from '../api/spec/secret-arguments.ts';
 import { FLAG } from '../api/spec/spec.ts';
@@ -35,24 +38,47 @@ import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 
-const WARM_CALLS = 16;
+/** The first calls of each command are all timed, so that every command that was called shows a duration. */
+export const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
+/** A call whose request and reply have this many bytes is worth a clock reading. */
+export const LARGE_CALL_BYTES = 16 * 1024;
+
+/**
+ * Where a call comes from. `exec` and `script` are nested calls, whose time is also part of the outer command's time.
+ * `unblocked` and `attached` have run earlier, possibly on another thread.
+ */
+export const CALLER = { client: 0, exec: 1, script: 2, unblocked: 3, attached: 4 } as const;
+export type Caller = (typeof CALLER)[keyof typeof CALLER];
+
+/** Returns true if a threshold of SLOWLOG or COMMANDLOG is so low that a small call of a quick command can reach it. */
+export function needsEveryCall(settings: SettingsStore): boolean {
+  const micros = settings.number('slowlog-log-slower-than');
+  return (micros >= 0 && micros < ALL_BELOW_MICROS) || minLoggedBytes(settings) < 2 * LARGE_CALL_BYTES;
+}
+
+function minLoggedBytes(settings: SettingsStore): number {
+  return Math.min(loggedFrom(settings, 'request'), loggedFrom(settings, 'reply'));
+}
 
 export interface TimingDeps extends LoadSamplesDeps {
   readonly commandStats: CommandStats;
   readonly latencyHistograms: LatencyHistograms;
   readonly latencyEvents: LatencyEvents;
   readonly slowLog: SlowLog;
+  readonly sizeLogs: SizeLogs;
   readonly shardLoads: Pick<ShardLoads, 'add'>;
   nowMs(): number;
 }
 
-function isQuick(command: CommandInfo): boolean {
+/** Returns true if a small call of the command takes constant time. */
+export function isQuick(command: CommandInfo): boolean {
   return (command.flagBits & FLAG.fast) !== 0 || command.spec.isQuick === true;
 }
 
-function eventOf(command: CommandInfo): LatencyEvent {
+function eventOf(command: CommandInfo, caller: Caller): LatencyEvent {
+  if (caller === CALLER.unblocked) return 'command-unblocking';
   return (command.flagBits & FLAG.fast) !== 0 ? 'fast-command' : 'command';
 }
 
@@ -71,15 +97,16 @@ export class CommandTiming {
   /** One word: the id of the timed command that runs, plus one; or 0. */
   private readonly running: Int32Array;
   private readonly samples: LoadSamples;
-  private readonly reply: ReplyWriter;
-  /** Where the reply of a timed call begins. It is kept by command id, because EXEC and scripts nest calls. */
-  private readonly replyAt: Int32Array;
   private settingsEpoch = -1;
   /** The last known value of CommandStats.resets. */
   private resets = 0;
   private slowerThanMicros = -1;
   private latencyThresholdMs = 0;
   private isTracking = false;
+  private needsEveryCall = false;
+  private logsSmallCalls = false;
+  /** The uptime at the last clock reading. */
+  private lastReadingMs = Number.NaN;
   /** True if all calls are timed. It is null until `choosePeriods` has run. */
   private timesAll: boolean | null = null;
   private alertUntilMs = 0;
@@ -93,12 +120,9 @@ export class CommandTiming {
     deps: TimingDeps,
     uptimeMs: () => number,
     ctx: Pick<CommandContext, 'held' | 'heldCount'>,
-    reply: ReplyWriter,
     running: Int32Array = new Int32Array(1),
   ) {
     this.ctx = ctx;
-    this.reply = reply;
-    this.replyAt = new Int32Array(commands.length);
     this.samples = new LoadSamples(deps);
     this.running = running;
     this.commands = commands;
@@ -118,13 +142,15 @@ export class CommandTiming {
     this.slowerThanMicros = settings.number('slowlog-log-slower-than');
     this.latencyThresholdMs = settings.number('latency-monitor-threshold');
     this.isTracking = settings.flag('latency-tracking');
+    this.deps.hotKeys.refresh();
+    this.needsEveryCall = needsEveryCall(settings) || this.deps.hotKeys.isActive;
+    this.logsSmallCalls = minLoggedBytes(settings) < 2 * LARGE_CALL_BYTES;
     this.samples.refresh();
     this.choosePeriods();
   }
 
   private choosePeriods(): void {
-    const slow = this.slowerThanMicros;
-    const all = (slow >= 0 && slow < ALL_BELOW_MICROS) || this.alertUntilMs > 0;
+    const all = this.needsEveryCall || this.alertUntilMs > 0;
     if (all === this.timesAll) return;
     this.timesAll = all;
     for (let id = 0; id < this.isSampled.length; id++) {
@@ -142,15 +168,11 @@ export class CommandTiming {
     this.countdown.fill(0);
   }
 
-  /** Begins a timed call: call it when the countdown of the command went below 0. Returns the time for `end`. */
-  begin(id: number): number {
-    this.recount(id);
-    this.replyAt[id] = this.reply.pos;
-    return this.uptimeMs();
-  }
-
-  /** Works like `begin`, for callers that use `now` and `ended`. */
-  recount(id: number): void {
+  /**
+   * Begins a timed call, after the countdown of its command went below 0. Returns the uptime for `end` or `stop`. If
+   * the call `followsReading` immediately, the clock is not read again.
+   */
+  begin(id: number, followsReading = false): number {
     this.running[0] = id + 1;
     if (this.warm[id] > 0) {
       this.warm[id]--;
@@ -158,81 +180,92 @@ export class CommandTiming {
     } else {
       this.countdown[id] = this.isSampled[id] === 0 ? 0 : this.samples.nextGap();
     }
+    return followsReading ? this.lastReadingMs : this.now();
   }
 
-  /** Ends a timed call. `began` is what `begin` returned. */
-  end(command: CommandInfo, args: Args, began: number, client: SlowLogClient): void {
-    this.ended(command, args, this.uptimeMs() - began, this.isExact(command.id), client, this.replyBytes(command));
+  /** Begins an attempt of a command that has waited. Every such attempt is timed. Returns the uptime for `stop`. */
+  beginAttempt(command: CommandInfo): number {
+    this.running[0] = command.id + 1;
+    return this.now();
   }
 
-  private replyBytes({ id }: CommandInfo): number {
-    return Math.max(this.reply.pos - this.replyAt[id], 0);
+  /** Reads the clock, and returns the uptime in ms. */
+  now(): number {
+    return (this.lastReadingMs = this.uptimeMs());
   }
 
-  /** Ends a timed call that took `ms`. `exact` is what `isExact` returned at its start. */
-  ended(command: CommandInfo, args: Args, ms: number, exact: boolean, client: SlowLogClient, replyBytes: number): void {
+  /** Returns the duration of a client's call in ms, for `record`. */
+  stop(began: number): number {
+    const ms = this.now() - began;
     this.running[0] = 0;
     this.segmentTimedMs += ms;
-    this.record(command, args, ms, exact, client, replyBytes);
+    return ms;
   }
 
-  /** Returns true if the timed call that has just begun is exact, not a sample. */
+  /** Returns true if the last timed call of the command is exact, not a sample. */
   isExact(id: number): boolean {
     return this.countdown[id] === 0;
   }
 
-  /** Works like `end`, for a call of a script. SLOWLOG shows only the script. */
-  endNested(command: CommandInfo, began: number): void {
-    const micros = (this.uptimeMs() - began) * 1000;
-    const exact = this.countdown[command.id] === 0;
-    this.deps.commandStats.timed(command.id, micros, exact);
-    if (this.isTracking) this.deps.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
+  /** Ends and records a timed call. `began` is what `begin` returned. */
+  end(
+    command: CommandInfo,
+    args: Args,
+    began: number,
+    client: SlowLogClient,
+    replyBytes: number,
+    caller: Caller,
+  ): void {
+    const ms = caller === CALLER.client ? this.stop(began) : this.now() - began;
+    this.record(command, args, ms, this.isExact(command.id), client, replyBytes, caller);
   }
 
-  /** Begins an attempt to run a command that waits. Returns the time for `endWaited`. */
-  beginWaited(command: CommandInfo): number {
-    this.running[0] = command.id + 1;
-    this.replyAt[command.id] = this.reply.pos;
-    return this.uptimeMs();
+  /** Ends an untimed call that has turned out to be large. Its duration is an estimate, so the statistics omit it. */
+  endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
+    const began = this.lastReadingMs;
+    const ms = caller === CALLER.client ? this.stop(began) : this.now() - began;
+    this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 
-  /** Returns the uptime in ms, for use after `recount`. */
-  now(): number {
-    return this.uptimeMs();
-  }
-
-  /** Works like `end`, for a command that waited or that another worker forwarded. All of these are timed. */
-  endWaited(command: CommandInfo, args: Args, began: number, client: SlowLogClient): void {
-    this.running[0] = 0;
-    this.record(command, args, this.uptimeMs() - began, true, client, this.replyBytes(command));
-  }
-
-  /** Works like `end` for a blocking command. Serving it took `ms`. */
-  endUnblocked(command: CommandInfo, args: Args, ms: number, client: SlowLogClient, replyBytes: number): void {
-    this.record(command, args, ms, true, client, replyBytes, 'command-unblocking');
-  }
-
-  private record(
+  /** Records a call that took `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. */
+  record(
     command: CommandInfo,
     args: Args,
     ms: number,
     exact: boolean,
     client: SlowLogClient,
     replyBytes: number,
-    event = eventOf(command),
+    caller: Caller,
   ): void {
     const { deps } = this;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
     // A command that only concerns its session leaves the shards of an earlier command in `held`.
-    if (!command.hasSessionHandler || command.isScript || command.runsTransaction)
+    if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
       deps.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
-    if (this.samples.isOn) this.samples.record(command, args, micros, replyBytes, exact);
+    if (this.samples.isOn) this.samples.record(command, args, micros, replyBytes, exact, caller === CALLER.script);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
     if (deps.settings.epoch !== this.settingsEpoch) this.refresh();
     this.checkForReset();
     if (this.isTracking) deps.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
-    this.recordSlow(command, args, ms, client, event);
+    this.recordOutlier(command, args, ms, client, replyBytes, caller);
+  }
+
+  /** Adds a call to those of SLOWLOG, LATENCY and COMMANDLOG whose threshold it reaches. */
+  recordOutlier(
+    command: CommandInfo,
+    args: Args,
+    ms: number,
+    client: SlowLogClient,
+    replyBytes: number,
+    caller: Caller,
+  ): void {
+    this.recordSlow(command, args, ms, client, replyBytes, caller);
+    const isSmall = replyBytes + args.ends[args.count - 1] - args.starts[0] < LARGE_CALL_BYTES;
+    // The calls of a script cause no network traffic, and the replies of a transaction count for EXEC.
+    if ((isSmall && !this.logsSmallCalls) || caller === CALLER.script) return;
+    this.deps.sizeLogs.recordRequest(command, args, requestBytes(args), client);
+    if (caller !== CALLER.exec) this.deps.sizeLogs.recordReply(command, args, replyBytes, client);
   }
 
   private recordSlow(
@@ -240,19 +273,23 @@ export class CommandTiming {
     args: Args,
     ms: number,
     client: SlowLogClient,
-    event = eventOf(command),
+    replyBytes: number,
+    caller: Caller,
   ): void {
     const { deps } = this;
     const micros = ms * 1000;
-    const noted = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
-    if (noted && (command.flagBits & FLAG.skip_slowlog) === 0) {
-      const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
-      const limits = slowLogLimits(deps.settings, 'slowlog-max-len');
-      deps.slowLog.add(args, isSecret, micros, deps.nowMs(), client, limits);
-    }
-    if (this.latencyThresholdMs > 0 && ms >= this.latencyThresholdMs) {
-      deps.latencyEvents.add(event, ms, deps.nowMs());
-    }
+    const isSlow = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
+    // EXEC has the flag skip_slowlog, but it copies the long values of its reply after its commands have ended.
+    if (isSlow && ((command.flagBits & FLAG.skip_slowlog) === 0 || replyBytes >= LARGE_CALL_BYTES))
+      this.addToSlowLog(command, args, micros, client);
+    if (this.latencyThresholdMs > 0 && ms >= this.latencyThresholdMs)
+      deps.latencyEvents.add(eventOf(command, caller), ms, deps.nowMs());
+  }
+
+  private addToSlowLog(command: CommandInfo, args: Args, micros: number, client: SlowLogClient): void {
+    const { deps } = this;
+    const isSecret = (arg: number): boolean => isSecretArgument(command, args, arg);
+    deps.slowLog.add(args, isSecret, micros, deps.nowMs(), client, slowLogLimits(deps.settings, 'slowlog-max-len'));
   }
 
   /** Begins a segment at this uptime. `calls` is the number of commands that this thread has run. */
@@ -260,11 +297,17 @@ export class CommandTiming {
     this.checkForReset();
     this.segmentCalls = calls;
     this.segmentTimedMs = 0;
-    this.segmentBeganMs = uptimeMs;
+    this.segmentBeganMs = this.lastReadingMs = uptimeMs;
   }
 
-  /** A caller that runs commands outside of segments must call this now and then. */
-  endAlertIfDue(uptimeMs: number): void {
+  /** Reports a clock reading. A caller that runs commands outside of segments must do so at least every millisecond. */
+  tick(uptimeMs: number): void {
+    this.lastReadingMs = uptimeMs;
+    this.checkForReset();
+    this.endAlertIfDue(uptimeMs);
+  }
+
+  private endAlertIfDue(uptimeMs: number): void {
     if (this.alertUntilMs === 0 || uptimeMs < this.alertUntilMs) return;
     this.alertUntilMs = 0;
     this.choosePeriods();
@@ -284,7 +327,7 @@ export class CommandTiming {
     // All calls were timed, so the time was spent in parsing.
     if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
-      if (this.segmentTimedMs === 0) this.recordSlow(this.commands[id], args, untimedMs, client);
+      if (this.segmentTimedMs === 0) this.recordSlow(this.commands[id], args, untimedMs, client, 0, CALLER.client);
       return now;
     }
     this.alertUntilMs = now + ALERT_MS;

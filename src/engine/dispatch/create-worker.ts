@@ -24,6 +24,7 @@ import type { PushHub } from '../pubsub/push-hub.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
 import { Watches } from './atomic/watches.ts';
+import { CallStatistics } from './call-statistics.ts';
 import { CommandTiming } from './command-timing.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { Executor, type ExecutorDeps } from './executor.ts';
@@ -208,7 +209,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, deps.reply, deps.running);
+  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx, deps.running);
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {
@@ -225,7 +226,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     watches,
     blocked,
     executor,
-    timing,
+    calls: new CallStatistics(server, timing, deps.counters),
     readyKeys,
     rings,
     facts,

@@ -13,11 +13,12 @@
 
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
-import { GATE_BITS, GENERATION_BITS, PROCESS_BITS, STATE } from '../../storage/shard/shared-memory.ts';
+import { GATE_BITS, GENERATION_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { Placement } from '../api/session/placement.ts';
 import { REPLY_MODE } from '../api/session/reply-mode.ts';
@@ -27,13 +28,13 @@ import {
   ANSWERED,
   BUSY,
   CONFIRM,
+  type DispatchResult,
   DONE,
   GATE,
   LATER,
   PARKED,
   REDIRECT,
   RUN,
-  type Verdict,
 } from '../api/session/verdict.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { FLAG } from '../api/spec/spec.ts';
@@ -43,11 +44,12 @@ import { flagsWithScript } from './atomic/script-flags.ts';
 import { Scripts } from './atomic/scripts.ts';
 import { Transactions } from './atomic/transactions.ts';
 import type { Watches } from './atomic/watches.ts';
+import { FIRST_ATTEMPT } from './attempt.ts';
+import type { CallStatistics } from './call-statistics.ts';
 import { reportFailure } from './command-failures.ts';
-import type { CommandTiming } from './command-timing.ts';
+import { CALLER } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import {
-  FEW_ARGUMENTS,
   type GateFacts,
   isPaused,
   refuseByFlags,
@@ -55,13 +57,13 @@ import {
   refuseByState,
   refuseToStreamReader,
   refuseToSubscriber,
+  skipsFormChecks,
   whileSlotWaits,
 } from './gate.ts';
 import type { Evictor } from './memory/evictor.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, usesKeys } from './modes/session-modes.ts';
-import { feedMonitors } from './monitor-feed.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
 import { CommandReplies } from './replies/command-replies.ts';
 import { ForwardedCommands } from './rings/forwarded-commands.ts';
@@ -75,8 +77,8 @@ import type { ReadyKeys } from './waiting/ready-keys.ts';
 import { WaitingCommands } from './waiting/waiting-commands.ts';
 
 const CHANGES = COUNTER.changes;
+const CLIENT = CALLER.client;
 const QUEUE_FULL = 'OOM there is no room for another queued command';
-const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a hold begins only if this much more would fit. */
@@ -95,7 +97,7 @@ export interface DispatcherDeps {
   reply: ReplyWriter;
   /** This thread's counters. */
   counters: Float64Array;
-  timing: CommandTiming;
+  calls: CallStatistics;
   readyKeys: ReadyKeys;
   /** The stream of changes, whose readers are woken after a batch. */
   stream: Pick<StreamLog, 'wakeFeeders'>;
@@ -120,9 +122,7 @@ export class Dispatcher {
   private readonly reply: ReplyWriter;
   private readonly pushes: PushHub;
   private readonly counters: Float64Array;
-  private readonly timing: CommandTiming;
-  /** The number of calls until the next timed one, by command id (CommandTiming). */
-  private readonly untimedCalls: Int32Array;
+  readonly calls: CallStatistics;
   readonly transactions: Transactions;
   private readonly blocked: BlockedClients;
   private readonly readyKeys: ReadyKeys;
@@ -139,7 +139,7 @@ export class Dispatcher {
   generation = 0;
 
   constructor(deps: DispatcherDeps) {
-    const { server, executor, reply, counters, timing } = deps;
+    const { server, executor, reply, counters, calls } = deps;
     this.server = server;
     this.commands = executor.commands;
     this.executor = executor;
@@ -149,8 +149,7 @@ export class Dispatcher {
     this.reply = reply;
     this.pushes = server.pushes;
     this.counters = counters;
-    this.timing = timing;
-    this.untimedCalls = timing.countdown;
+    this.calls = calls;
     this.blocked = deps.blocked;
     this.readyKeys = deps.readyKeys;
     this.stream = deps.stream;
@@ -159,11 +158,11 @@ export class Dispatcher {
     const { atomicBatch, modes } = transactions;
     const scripts = (this.scripts = new Scripts({ ...deps, atomicBatch, modes, runtime: server.scripting }));
     transactions.scripts = scripts;
-    const replies = (this.replies = new CommandReplies({ server, reply, scripts, batch: executor.batch }));
+    const replies = (this.replies = new CommandReplies({ server, reply, calls, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.add(session, command, args, session.tracks);
     this.blocked.attach({ ...deps, replies, runAgain });
-    this.pipelineBatch = new PipelineBatch({ ...deps, replies, commandStats: server.commandStats, host: this });
+    this.pipelineBatch = new PipelineBatch({ ...deps, commandStats: server.commandStats, host: this });
     const transport = (this.transport = new RingTransport(deps.rings));
     this.paused = new PausedCommands(counters);
     const { reads } = server.pushes;
@@ -180,16 +179,18 @@ export class Dispatcher {
   }
 
   /** Runs a command. Returns ANSWERED, or PARKED. */
-  dispatch(session: Session, args: Args): Verdict {
+  dispatch(session: Session, args: Args): DispatchResult {
     return this.dispatchCommand(session, this.commands.lookup(args), args);
   }
 
   /** Works like `dispatch` for a command that has been looked up. `command` is null if it is unknown. */
-  dispatchCommand(session: Session, command: Command | null, args: Args): Verdict {
+  dispatchCommand(session: Session, command: Command | null, args: Args): DispatchResult {
     const start = this.reply.pos;
     const changes = this.counters[CHANGES];
     try {
-      return this.checkAndRun(session, command, args);
+      const result = this.checkAndRun(session, command, args);
+      if (ASSERTS_LATCHES) this.executor.latching.assertions.holdsNone('after a command');
+      return result;
     } catch (error) {
       // An error reply would deny a change that has begun or is done (rule "half a change ends the process").
       if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latching.latches) >= 0) throw error;
@@ -198,7 +199,7 @@ export class Dispatcher {
   }
 
   /** Answers a command that has thrown `error` without changing data. Its reply so far begins at `start`. */
-  private answerFailure(session: Session, command: Command | null, error: unknown, start: number): Verdict {
+  private answerFailure(session: Session, command: Command | null, error: unknown, start: number): DispatchResult {
     const text = reportFailure(session, command, error);
     this.executor.batch.written.takeBack(this.reply, start);
     if (!session.parked && session.busyState === undefined) return this.replies.refuse(session, command, text, start);
@@ -207,7 +208,7 @@ export class Dispatcher {
     return PARKED;
   }
 
-  private checkAndRun(session: Session, command: Command | null, args: Args): Verdict {
+  private checkAndRun(session: Session, command: Command | null, args: Args): DispatchResult {
     const reply = this.reply;
     const start = reply.pos;
     const bits = this.facts.stateBits();
@@ -216,19 +217,10 @@ export class Dispatcher {
     if (this.placement !== null) {
       const verdict = this.placement.arrive(session, command, args, bits);
       if (verdict === REDIRECT) return this.redirect(session, command!, args, start);
-      isHeld = verdict === BUSY || verdict === CONFIRM;
-      if (verdict !== RUN && !isHeld) return verdict;
+      if (verdict === BUSY || verdict === CONFIRM) isHeld = true;
+      else if (verdict !== RUN) return verdict;
     }
-    // Most commands pass this quick test; refuseByForm has the full checks.
-    if (
-      command === null ||
-      !command.isPlain ||
-      !session.authenticated ||
-      !session.user.isUnrestricted ||
-      session.multi !== null ||
-      args.count > FEW_ARGUMENTS ||
-      !command.arityFits(args.count)
-    ) {
+    if (command === null || !skipsFormChecks(session, command, args)) {
       const refusal = refuseByForm(session, command, args);
       if (refusal !== null || command === null) return this.replies.refuse(session, command, refusal!, start);
       if (session.multi !== null) {
@@ -259,12 +251,8 @@ export class Dispatcher {
         (session.isSubscriber ? refuseToSubscriber(session, command) : null) ?? refuseByMode(session, command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     }
-    this.counters[COMMANDS_PROCESSED]++;
-    session.newCommands++;
-    session.lastCommand = command.id;
-    const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
-    if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
-    if (isHeld) return this.hold(session, command, args);
+    const began = this.calls.beginCall(session, command, args);
+    if (isHeld) return this.parkForPlacement(session, command, args);
     if (hasMode && usesKeys(command)) return this.runAsBatch(session, command, args, bits, began, start);
     if (command.session !== null) {
       if (command.isScript) return this.runAsBatch(session, command, args, bits, began, start);
@@ -272,12 +260,8 @@ export class Dispatcher {
       if (session.tracking !== null && session.multi === null && !command.keepsCachingChoice)
         session.tracking.caching = null;
       if (session.blocked !== null) return PARKED;
-      if (began !== 0) this.timing.end(command, args, began, session);
-      if (session.parked) {
-        this.server.commandStats.called(command.id, 0, false);
-        return PARKED;
-      }
-      return this.replies.finish(session, command, start);
+      this.calls.endCall(session, command, args, reply, start, began);
+      return session.parked ? PARKED : this.replies.finish(session, command, start);
     }
     this.pushes.reads.begin(session, session.tracking !== null && this.consumeTrackingChoice(session));
     const shard = this.executor.router.route(command, args, session.db);
@@ -287,11 +271,10 @@ export class Dispatcher {
     if (command.hasSteps) return this.wait(session, command, args);
     if (shard >= 0 && this.isForwarded(shard) && !command.runsOnClientThread)
       return this.forward(session, command, args, shard);
-    this.executor.gateBits = bits & PROCESS_BITS;
-    const outcome = this.executor.execute(command, args, reply, session.db, session.noTouch);
+    const outcome = this.executor.execute(command, args, reply, session.db, session.noTouch, bits, FIRST_ATTEMPT);
     if (outcome === DONE) {
       if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
-      if (began !== 0) this.timing.end(command, args, began, session);
+      this.calls.endCall(session, command, args, reply, start, began);
       return this.replies.finish(session, command, start);
     }
     if (outcome === GATE) return this.wait(session, command, args);
@@ -301,7 +284,7 @@ export class Dispatcher {
   }
 
   /** Answers a command that has not begun with an error. */
-  refuse(session: Session, command: CommandInfo, error: string): Verdict {
+  refuse(session: Session, command: CommandInfo, error: string): DispatchResult {
     return this.replies.refuse(session, command, error, this.reply.pos);
   }
 
@@ -309,7 +292,7 @@ export class Dispatcher {
    * Redirects a command to another node. Errors of form and rights come first: a stranger must not learn the addresses
    * of the nodes.
    */
-  private redirect(session: Session, command: Command, args: Args, start: number): Verdict {
+  private redirect(session: Session, command: Command, args: Args, start: number): DispatchResult {
     const refusal = refuseByForm(session, command, args);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
     session.lastCommand = command.id;
@@ -320,7 +303,7 @@ export class Dispatcher {
    * Parks a request that the placement holds or must confirm. It runs from WaitingCommands, which keeps these checks
    * off the usual path.
    */
-  private hold(session: Session, command: Command, args: Args): typeof PARKED {
+  private parkForPlacement(session: Session, command: Command, args: Args): typeof PARKED {
     this.waiting.add(session, command, args, session.tracking !== null && this.consumeTrackingChoice(session));
     return PARKED;
   }
@@ -333,7 +316,7 @@ export class Dispatcher {
 
   /** See PipelineHost. */
   admitsHold(): boolean {
-    return !this.pushes.log.anyMonitor && this.evictor.hasCapacity(HOLD_BYTES);
+    return this.calls.allowsBatches && this.evictor.hasCapacity(HOLD_BYTES);
   }
 
   /** Counts commands of one shard, for INFO and for the routing of connections. */
@@ -356,7 +339,7 @@ export class Dispatcher {
   }
 
   /** Runs a command while a slow script runs on this thread. Only few commands may: the others get BUSY, or LATER. */
-  dispatchInScript(session: Session, args: Args): Verdict {
+  dispatchInScript(session: Session, args: Args): DispatchResult {
     const command = this.commands.lookup(args);
     const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
     // EXEC and DISCARD need latches to end the watches.
@@ -387,13 +370,14 @@ export class Dispatcher {
     bits: number,
     began: number,
     start: number,
-  ): Verdict {
+  ): DispatchResult {
     this.pushes.reads.begin(session, session.tracking !== null && this.consumeTrackingChoice(session));
-    this.executor.gateBits = bits & PROCESS_BITS;
     const runner = command.isScript ? this.scripts : this.transactions.modes;
-    if (runner.run(session, command, args, this.reply, false, false) !== DONE) return this.wait(session, command, args);
+    if (runner.run(session, command, args, this.reply, bits, FIRST_ATTEMPT) !== DONE)
+      return this.wait(session, command, args);
     this.countLastUse(session);
-    if (began !== 0) this.timing.end(command, args, began, session);
+    const isErrorCounted = command.isScript && this.scripts.isErrorCounted;
+    this.calls.endCall(session, command, args, this.reply, start, began, CLIENT, isErrorCounted);
     return this.replies.finish(session, command, start);
   }
 
@@ -405,7 +389,13 @@ export class Dispatcher {
   }
 
   /** Handles a command after MULTI, EXEC included. Returns RUN for a command that runs at once. */
-  private inMulti(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): Verdict {
+  private inMulti(
+    session: Session,
+    command: Command,
+    args: Args,
+    bits: number,
+    isHeld: boolean,
+  ): DispatchResult | typeof RUN {
     const transaction = session.multi!;
     const start = this.reply.pos;
     if ((bits & GATE_BITS) === 0 && !this.memory.isLimited && command.isPlain && command.run !== null) {
@@ -429,9 +419,9 @@ export class Dispatcher {
     if (duringMulti === 'runs' || duringMulti === 'ends') return RUN;
     session.lastCommand = command.id;
     if (duringMulti === 'refused') {
-      this.counters[COMMANDS_PROCESSED]++;
-      session.newCommands++;
+      const began = this.calls.beginCall(session, command, args);
       this.reply.error(`ERR ${command.fullName.toUpperCase()} inside MULTI is not allowed`);
+      this.calls.endCall(session, command, args, this.reply, start, began);
       return this.replies.finish(session, command, start);
     }
     return this.queue(session, transaction, command, args, flags, start);
@@ -444,7 +434,7 @@ export class Dispatcher {
     args: Args,
     flags: number,
     start: number,
-  ): Verdict {
+  ): DispatchResult {
     if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
     multi.reservedBytes += QUEUED_HEAP_BYTES;
     session.lastCommand = command.id;
@@ -453,20 +443,15 @@ export class Dispatcher {
     return ANSWERED;
   }
 
-  private exec(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): Verdict {
+  private exec(session: Session, command: Command, args: Args, bits: number, isHeld: boolean): DispatchResult {
     const start = this.reply.pos;
-    this.counters[COMMANDS_PROCESSED]++;
-    session.newCommands++;
-    session.lastCommand = command.id;
-    if (isHeld) return this.hold(session, command, args);
-    const began = --this.untimedCalls[command.id] < 0 ? this.timing.begin(command.id) : 0;
-    this.executor.gateBits = bits & PROCESS_BITS;
+    const began = this.calls.beginCall(session, command, args);
+    if (isHeld) return this.parkForPlacement(session, command, args);
     this.pushes.reads.begin(session, session.tracks);
-    if (this.transactions.run(session, command, false, false) !== DONE) return this.wait(session, command, args);
+    if (this.transactions.run(session, command, bits, FIRST_ATTEMPT) !== DONE) return this.wait(session, command, args);
     this.countLastUse(session);
-    if (began !== 0) this.timing.end(command, args, began, session);
+    this.calls.endCall(session, command, args, this.reply, start, began);
     if (session.tracking !== null) session.tracking.caching = null;
-    if (this.pushes.log.anyMonitor) feedMonitors(this.pushes.log, session, command, args);
     const outcome = this.replies.finish(session, command, start);
     if (session.spliced === null) return outcome;
     session.park();
@@ -560,6 +545,7 @@ export class Dispatcher {
     reply.resp = session.resp;
     reply.max = start + (session.peer?.outputCapacity ?? 0);
     this.placement?.repeat(session);
+    this.calls.timing.tick(this.server.uptimeMs());
     const outcome = this.dispatch(session, args);
     reply.resp = resp;
     reply.max = max;

@@ -14,6 +14,7 @@
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
@@ -21,7 +22,14 @@ import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import type { InterestTable } from '../../storage/shard/interest-table.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
-import { INTEREST, PROCESS, SHARD, SHARD_F64, type ShardHeader } from '../../storage/shard/shared-memory.ts';
+import {
+  INTEREST,
+  PROCESS,
+  PROCESS_BITS,
+  SHARD,
+  SHARD_F64,
+  type ShardHeader,
+} from '../../storage/shard/shared-memory.ts';
 import { MIN_REFUSED_VALUE_BYTES, NEVER_FITS } from '../api/budget.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
@@ -29,11 +37,12 @@ import { CommandError } from '../api/command-error.ts';
 import { ERR, exceptionError } from '../api/errors.ts';
 import type { LargeValues } from '../api/large-values.ts';
 import { KeyVersions } from '../api/records/key-versions.ts';
-import { BUSY, DONE, GATE, RUN, type Verdict } from '../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../api/session/verdict.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import type { Listener } from '../pubsub/push-listener.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import type { Attempt } from './attempt.ts';
 import { type CommandLatchDeps, CommandLatches } from './command-latches.ts';
 import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './memory/huge-writes.ts';
 import type { MemoryBudget } from './memory/memory-budget.ts';
@@ -54,6 +63,8 @@ const DENY_OOM = FLAG.denyoom;
 const READONLY = FLAG.readonly;
 const SETTLING = INTEREST.settling;
 const OBSTACLES = INTEREST.settling | INTEREST.locks;
+const STATE_WORD = PROCESS.state;
+const STORED_STATE_BITS = PROCESS_BITS;
 const VERSIONING = PROCESS.versioning;
 const LATCH_COMMANDS = COUNTER.latchCommands;
 
@@ -88,8 +99,6 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   nowMs: () => number;
   /** Makes this thread maintain the shards that are ahead of the clock, and then wakes it. */
   awaitShardTime?: () => void;
-  /** Ends the process; never returns. */
-  fail: (error: unknown) => never;
 }
 
 /** Runs routed data commands under the latches of their shards, in one CommandContext. */
@@ -106,10 +115,6 @@ export class Executor {
   readonly versioned: VersionedCommands;
   readonly awaitJournal: (positions?: readonly number[]) => void;
   readonly f64s: readonly Float64Array[];
-  /** The state word when the command passed the gate. */
-  gateBits = 0;
-  /** A further check under the latches. It is set for a request in an open slot. */
-  guard: (() => boolean) | null = null;
   /** The clock time of the batch, in unix ms. */
   clockMs = 0;
   readonly time: ShardTime;
@@ -159,78 +164,112 @@ export class Executor {
 
   // ---- a single command
 
-  /** Runs a routed data command. Returns DONE, BUSY or GATE. */
-  execute(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
-    const { latching } = this;
-    if (command.readsOnlyKeys && this.sharedReads.isAllowed) {
-      const verdict = latching.acquire(true) ? this.sharedReads.runHeld(command, args, reply, db, noTouch) : BUSY;
-      if (verdict !== RUN) return verdict;
-    } else if (command.isWrite) {
-      if (this.journalLags()) return BUSY;
-      if (this.hasLargeValues(command, args)) {
-        if (!latching.acquire()) return BUSY;
-        if (!this.copyLargeValues(command, args, db)) return GATE;
-      }
-    }
-    return latching.acquire() ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
-  }
-
   /**
-   * Works like `execute` for a command that waits: after BUSY this thread is woken when the command should be tried
-   * again. `priority` means that the command has waited so long that it requests priority for its latches. One command
-   * of a thread at a time may do so.
+   * Runs a routed data command. `gateBits` is the state in which the caller has admitted the command. A read first
+   * tries shared latches, and falls back to exclusive latches if it has to change the shard.
    */
-  executeWaiting(
+  execute(
     command: Command,
     args: Args,
     reply: ReplyWriter,
     db: number,
     noTouch: boolean,
-    priority: boolean,
-  ): Verdict {
-    const { latching } = this;
-    const onlyReads = command.readsOnlyKeys || command.spec.sharesSteps === true;
-    if (onlyReads && this.sharedReads.isAllowed && !priority && latching.shareIfFree()) {
-      const verdict = this.sharedReads.runHeld(command, args, reply, db, noTouch);
-      if (verdict !== RUN) return verdict;
-    } else if (command.isWrite) {
-      if (this.journalLags()) {
-        if (priority) latching.leavePriority();
-        this.awaitSinks();
-        return BUSY;
-      }
-      if (this.hasLargeValues(command, args)) {
-        if (!latching.acquireWaiting(priority)) return BUSY;
-        if (!this.copyLargeValues(command, args, db)) return GATE;
-      }
+    gateBits: number,
+    attempt: Attempt,
+  ): ExecutionResult {
+    if (command.readsOnlyKeys || (command.hasSteps && command.spec.sharesSteps === true)) {
+      let result = this.acquireShared(gateBits, attempt);
+      if (result === DONE) result = this.runLatched(command, args, reply, db, noTouch, attempt, true);
+      if (result !== NEEDS_LATCHES) return result;
     }
-    return latching.acquireWaiting(priority) ? this.runHeld(command, args, reply, db, noTouch) : BUSY;
+    let result: ExecutionResult =
+      command.isWrite && this.hasLargeValues(command, args)
+        ? this.acquireWithLargeValues(command, args, db, gateBits, attempt)
+        : this.acquire(command.isWrite, gateBits, attempt);
+    if (result === DONE) result = this.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
+    return result;
   }
 
-  /** Runs a command under its latches and releases them. */
-  private runHeld(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
-    if (!this.checkState()) return GATE;
-    const { ctx, batch } = this;
+  /** Runs a command under its latches and releases them. Only with `isShared` can it return NEEDS_LATCHES. */
+  private runLatched(
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    db: number,
+    noTouch: boolean,
+    attempt: Attempt,
+    isShared: boolean,
+  ): ExecutionResult | typeof NEEDS_LATCHES {
+    const start = reply.pos;
+    let result: ExecutionResult | typeof NEEDS_LATCHES;
+    if (isShared) result = this.sharedReads.begin(args, reply, db, noTouch) ? DONE : NEEDS_LATCHES;
+    else result = this.beginExclusive(command, args, reply, db, noTouch);
+    if (result === DONE) {
+      this.touchHeld(command, args);
+      if (attempt.waits) this.setPrepared(attempt.build, attempt.stepsResult);
+      if (!this.runAndPublish(command, args, reply, isShared)) result = NEEDS_LATCHES;
+      if (attempt.waits) this.setPrepared(null, undefined);
+    }
+    this.latching.release();
+    if (this.large.active && result === DONE) this.finishLarge(reply, start, command);
+    return result;
+  }
+
+  private setPrepared(build: Attempt['build'], stepsResult: unknown): void {
+    this.ctx.build = build;
+    this.ctx.stepsResult = stepsResult;
+  }
+
+  /** Begins the operation of one command under exclusive latches. Unless it returns DONE, the command must wait. */
+  beginExclusive(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): ExecutionResult {
     const now = this.enterShards();
-    if (this.isAhead && this.waitsForTime(command.isWrite, now)) {
-      this.latching.release();
-      return BUSY;
-    }
-    ctx.begin(args, reply, db, now, noTouch);
-    this.touchHeld(command, args);
-    if (this.hasObstacles) {
-      if ((ctx.listening & SETTLING) !== 0) return this.giveWay();
-      if (this.locks.stopCommand(command, args)) {
-        this.latching.release();
-        return BUSY;
-      }
-    }
+    if (this.isAhead && this.waitsForTime(command.isWrite, now)) return BUSY;
+    this.ctx.begin(args, reply, db, now, noTouch);
+    if (!this.hasObstacles) return DONE;
+    // Blocked clients must be served first (rule "serve before release").
+    if ((this.ctx.listening & SETTLING) !== 0) return GATE;
+    return this.locks.stopCommand(command, args) ? BUSY : DONE;
+  }
+
+  /**
+   * Runs a command as an operation of its own, under latches that the caller holds. Returns false, without a reply, if
+   * the latches are shared and the command needs exclusive latches.
+   */
+  runAndPublish(command: Command, args: Args, reply: ReplyWriter, isShared: boolean): boolean {
+    if (isShared) return this.sharedReads.run(command, args, reply);
     const start = reply.pos;
     this.runCommand(command, args, reply);
-    if (this.publish()) batch.markWrite(command, start);
-    this.latching.release();
-    if (this.large.active) this.finishLarge(reply, start, command);
-    return DONE;
+    if (this.publish()) this.batch.markWrite(command, start);
+    return true;
+  }
+
+  // ---- latches
+
+  /**
+   * Acquires the latches of `ctx.held` exclusively, and checks that the state is still `gateBits`. An operation that
+   * `writes` first waits for journals that lag. The latches are held only after DONE.
+   */
+  acquire(writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
+    const { latching } = this;
+    if (writes && this.journalLags()) {
+      if (attempt.priority) latching.leavePriority();
+      if (attempt.waits) this.awaitSinks();
+      return BUSY;
+    }
+    const isHeld = attempt.waits ? latching.acquireWaiting(attempt.priority) : latching.acquire();
+    return isHeld ? this.checkState(gateBits, attempt) : BUSY;
+  }
+
+  /**
+   * Works like `acquire` with shared latches. Returns NEEDS_LATCHES if the caller must use `acquire` instead: the read
+   * has side effects, or it must queue for a busy latch.
+   */
+  acquireShared(gateBits: number, attempt: Attempt): ExecutionResult | typeof NEEDS_LATCHES {
+    if (!this.sharedReads.isAllowed) return NEEDS_LATCHES;
+    if (!attempt.waits) return this.latching.acquire(true) ? this.checkState(gateBits, attempt) : BUSY;
+    // `confirm` stores the time in the shards.
+    if (attempt.priority || attempt.confirm !== null || !this.latching.shareIfFree()) return NEEDS_LATCHES;
+    return this.checkState(gateBits, attempt);
   }
 
   // ---- the common path of all commands
@@ -244,7 +283,7 @@ export class Executor {
   }
 
   /** Works like `touch` for all shards of a command. */
-  touchHeld(command: Command, args: Args): void {
+  private touchHeld(command: Command, args: Args): void {
     const { ctx } = this;
     if (ctx.rules !== null) this.touchRuled(command, args);
     else for (let i = 0; i < ctx.heldCount; i++) this.touch(ctx.held[i]);
@@ -257,6 +296,7 @@ export class Executor {
    */
   runCommand(command: Command, args: Args, reply: ReplyWriter): void {
     const { ctx, large } = this;
+    if (ASSERTS_LATCHES) this.latching.assertions.mayRun(ctx, true);
     const start = reply.pos;
     const signalled = ctx.modified.count;
     const pinned = large.pinned;
@@ -557,22 +597,20 @@ export class Executor {
    * Has this thread woken when writes can go on, after `journalLags` returned true. A reader of the stream that has
    * caught up wakes all workers unasked.
    */
-  awaitSinks(): void {
+  private awaitSinks(): void {
     if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
   }
 
-  /**
-   * Returns true if the state is still the one that the gate saw (rule "decide under the latch"). Otherwise it releases
-   * the latches.
-   */
-  checkState(): boolean {
-    if (this.isStateUnchanged() && (this.guard === null || this.guard())) return true;
+  /** Repeats the admission under the latches (rule "decide under the latch"). Releases the latches after a failure. */
+  private checkState(gateBits: number, { confirm }: Attempt): ExecutionResult {
+    if (this.isStateUnchanged(gateBits) && (confirm === null || confirm())) return DONE;
     this.latching.release();
-    return false;
+    return GATE;
   }
 
-  isStateUnchanged(): boolean {
-    return this.stateWords[PROCESS.state] === this.gateBits;
+  /** Returns true if the server's state is still `gateBits`, an earlier result of `stateBits()`. */
+  isStateUnchanged(gateBits: number): boolean {
+    return this.stateWords[STATE_WORD] === (gateBits & STORED_STATE_BITS);
   }
 
   /** True if commands may have to wait for blocked clients or locked keys in a held shard. It follows `ctx.begin`. */
@@ -592,7 +630,7 @@ export class Executor {
   /**
    * Releases the latches, because blocked clients must be served first in a held shard (rule "serve before release").
    */
-  giveWay(): Verdict {
+  giveWay(): ExecutionResult {
     this.latching.release();
     return GATE;
   }
@@ -608,10 +646,18 @@ export class Executor {
   }
 
   /**
-   * Allocates private blocks for long values under the latches, releases the latches, and copies the values. If memory
-   * is short, the command replies with the error later. Returns false if checkState does.
+   * Works like `acquire` for a command with long values: allocates private blocks under the latches, copies the values
+   * without latches, and acquires the latches again. If memory is short, the command replies with the error later.
    */
-  private copyLargeValues(command: Command, args: Args, db: number): boolean {
+  private acquireWithLargeValues(
+    command: Command,
+    args: Args,
+    db: number,
+    gateBits: number,
+    attempt: Attempt,
+  ): ExecutionResult {
+    const result = this.acquire(true, gateBits, attempt);
+    if (result !== DONE) return result;
     const { ctx, huge } = this;
     const valueArgs = longValueArgs(command, args);
     const keyArgOf = (arg: number): number => (command.oneKey ? 1 : arg - 1);
@@ -619,13 +665,14 @@ export class Executor {
     const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= MIN_HUGE_VALUE_BYTES);
     if (command.spec.storedValues!.replaces?.(args) === true)
       for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db);
-    if (!this.checkState()) return false;
+    // An announcement can use up the snapshot memory, which changes the state.
+    if (this.checkState(gateBits, attempt) !== DONE) return GATE;
     for (const arg of hugeArgs) huge.prepare(shardOf(arg), args.length(arg));
     for (const arg of valueArgs) if (!this.large.prepare(ctx.spaces[shardOf(arg)].arena, args, arg)) break;
     this.latching.release();
     huge.finish();
     this.large.fill(args);
-    return true;
+    return this.acquire(false, gateBits, attempt);
   }
 
   /**

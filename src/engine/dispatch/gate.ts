@@ -1,14 +1,21 @@
 /**
  * The checks before a command runs, in the order of Redis: unknown command, arity, authentication, memory, state of the
  * server. Handlers repeat none of them. A waiting command passes the checks of the state again.
+ *
+ * The last section decides which execution path a command may take. Those functions never refuse a command: one that
+ * fails them runs as a single command, and gets its error there.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import type { Args } from '../../resp/args.ts';
-import { BUSY_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { BUSY_BITS, READ_GATE_BITS, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
 import { busyError, ERR } from '../api/errors.ts';
 import { isHttpRequest, turnAway } from '../api/session/http-request.ts';
 import { protectedRefusal } from '../api/session/local-client.ts';
+import { mayRun } from '../api/session/permission.ts';
+import type { Placement } from '../api/session/placement.ts';
+import { REPLY_MODE } from '../api/session/reply-mode.ts';
 import type { Session } from '../api/session/session.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { FLAG } from '../api/spec/spec.ts';
@@ -35,7 +42,7 @@ const STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data 
 const SHUTTING_DOWN = 'ERR Skein is shutting down';
 const TOO_BIG_FOR_HEAP = 'OOM the arguments of this command need more memory than the heap limit allows';
 /** So few arguments cannot fill the heap, because Node.js keeps strings of more than a megabyte outside it. */
-export const FEW_ARGUMENTS = 16;
+const FEW_ARGUMENTS = 16;
 const ARGUMENT_HEAP_BYTES = 256;
 const DISK_BITS = STATE.diskBroken | STATE.saveFailed;
 
@@ -53,6 +60,31 @@ export interface GateFacts extends ThreadFacts {
   overMemory(): boolean;
   /** Returns what `Placement.refuseGrowth` returns. */
   refuseGrowth(): string | null;
+}
+
+/** The fast path of `refuseByForm`: returns true if no check can fail, and the client is not in MULTI. */
+export function skipsFormChecks(session: Session, command: Command, args: Args): boolean {
+  return (
+    command.isPlain &&
+    session.authenticated &&
+    session.user.isUnrestricted &&
+    session.multi === null &&
+    args.count <= FEW_ARGUMENTS &&
+    command.arityFits(args.count)
+  );
+}
+
+/**
+ * Returns false if the dispatcher will refuse the command for its form or the user's rights, or will queue it. Unlike
+ * `refuseByForm` it has no side effects, such as an entry in ACL LOG.
+ */
+export function isWellFormed(session: Session, command: CommandInfo, args: Args): boolean {
+  const { multi, user } = session;
+  if (command.isContainer || !command.arityFits(args.count)) return false;
+  if (command.runsTransaction ? multi === null || multi.aborted : multi !== null) return false;
+  if (!session.authenticated && !session.server.users.isOpen) return false;
+  if (session.isSubscriber && refuseToSubscriber(session, command) !== null) return false;
+  return mayRun(user, command, args, session.db);
 }
 
 /** Runs the checks that depend only on the command and the connection. Returns the error or null. */
@@ -186,4 +218,60 @@ export function isPaused(flagBits: number, bits: number): boolean {
   if ((flagBits & FLAG.may_replicate) === 0) return false;
   // Snapshot memory delays scripts, which may write, but not PUBLISH.
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;
+}
+
+// ---- eligibility for the other execution paths
+
+const ATTACHED_GATE_BITS = READ_GATE_BITS | STATE.asyncLoading | STATE.shuttingDown;
+
+/**
+ * Returns true if a command has the form for a pipeline batch: one located key, the right arity, and at most `maxBytes`
+ * of arguments. Longer commands would keep the latches for too long.
+ */
+export function fitsBatch(command: Command | null, args: Args, maxBytes: number): boolean {
+  return (
+    command?.fitsPipelineBatch === true &&
+    args.located !== 0 &&
+    args.ends[args.count - 1] - args.starts[0] <= maxBytes &&
+    command.arityFits(args.count)
+  );
+}
+
+/** Returns true if the client's commands may run in pipeline batches. No command of a batch can change the result. */
+export function sessionAllowsBatch(session: Session): boolean {
+  return (
+    session.authenticated &&
+    session.multi === null &&
+    !session.hasMode &&
+    session.tracking === null &&
+    !session.isSubscriber &&
+    session.replyMode === REPLY_MODE.on
+  );
+}
+
+/** Returns true if the state `bits`, the placement and the user's rights admit a command that `fitsBatch`. */
+export function admitsToBatch(
+  session: Session,
+  command: Command,
+  args: Args,
+  bits: number,
+  placement: Placement | null,
+): boolean {
+  return (
+    (bits & command.gateBits) === 0 &&
+    (placement === null || placement.admitsBatch(session, command, args.keySlot)) &&
+    (session.user.isUnrestricted || mayRun(session.user, command, args, session.db))
+  );
+}
+
+/** Returns true if an attached thread may run the command itself, without a latch. */
+export function fitsAttachedRead({ flagBits, run, session, spec, hasSteps }: Command): boolean {
+  // Steps would block writers for too long. Indexes and cursors, which have no keys, change when they are read.
+  if (hasSteps || (spec.module !== undefined && spec.keys.length === 0)) return false;
+  return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && spec.needsWorker !== true;
+}
+
+/** Returns true if no read would be refused or delayed in the state `bits`. */
+export function stateAllowsAttachedRead(bits: number): boolean {
+  return (bits & ATTACHED_GATE_BITS) === 0;
 }

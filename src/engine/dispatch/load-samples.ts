@@ -1,5 +1,5 @@
 /**
- * Charges timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS with a high SAMPLE ratio). The same
+ * Charges timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS). The same
  * timings make the load of the shards in INFO. An untimed command costs nothing here.
  *
  * Invariant: a sample counts for all calls that it represents, so the sums are estimates without a bias.
@@ -41,7 +41,7 @@ export class LoadSamples {
   }
 
   get isOn(): boolean {
-    return this.countsSlots || this.deps.hotKeys.takesSamples;
+    return this.countsSlots || this.deps.hotKeys.takesSamples || this.deps.hotKeys.isActive;
   }
 
   /**
@@ -55,9 +55,18 @@ export class LoadSamples {
 
   /**
    * Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped
-   * here.
+   * here. A call `inScript` causes no network traffic, and its slot is charged with the whole script.
    */
-  record(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
+  record(
+    command: CommandInfo,
+    args: Args,
+    micros: number,
+    replyBytes: number,
+    exact: boolean,
+    inScript: boolean,
+  ): void {
+    const { hotKeys } = this.deps;
+    if (hotKeys.isActive) hotKeys.add(command, args, micros, inScript ? 0 : requestBytes(args) + replyBytes, 1);
     let calls = SAMPLE_EVERY;
     if (exact && (micros >= LONG_MICROS * args.count || this.firstCallsLeft > 0)) {
       if (this.firstCallsLeft > 0) this.firstCallsLeft--;
@@ -66,7 +75,8 @@ export class LoadSamples {
       if (this.untilSample-- > 0) return;
       this.untilSample = this.nextGap();
     }
-    this.charge(command, args, micros, replyBytes, calls);
+    if (!inScript) this.charge(command, args, micros, replyBytes, calls);
+    else if (hotKeys.takesSamples) hotKeys.add(command, args, micros, 0, calls);
   }
 
   /** Charges a call to its slots and keys. The keys of a command share its cost equally. */

@@ -13,18 +13,12 @@
  *            because other clients could see that.
  */
 
-import type { Args } from '../../resp/args.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
-import { GENERATION_BITS, INTEREST, PROCESS_BITS, SHARD } from '../../storage/shard/shared-memory.ts';
-import type { Command } from '../api/command.ts';
+import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { mayRun } from '../api/session/permission.ts';
 import type { Placement } from '../api/session/placement.ts';
-import { REPLY_MODE } from '../api/session/reply-mode.ts';
 import type { Session } from '../api/session/session.ts';
-import type { SlowLogClient } from '../stats/slow-log.ts';
-import type { Executor } from './executor.ts';
-import type { GateFacts } from './gate.ts';
+import { admitsToBatch, fitsBatch, type GateFacts, sessionAllowsBatch } from './gate.ts';
 import { Hold, type HoldDeps } from './hold.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
@@ -58,32 +52,9 @@ export interface PipelineBatchDeps extends HoldDeps {
   host: PipelineHost;
 }
 
-/** Returns true if the form of a command lets it run in a hold. */
-function fitsHold(command: Command | null, args: Args): boolean {
-  return (
-    command?.fitsPipelineBatch === true &&
-    args.located !== 0 &&
-    args.ends[args.count - 1] - args.starts[0] <= MAX_BYTES &&
-    command.arityFits(args.count)
-  );
-}
-
-/** Runs the checks of the gate that depend on the session. No command that qualifies changes their results. */
-function allowsHolds(session: Session): boolean {
-  return (
-    session.authenticated &&
-    session.multi === null &&
-    !session.hasMode &&
-    session.tracking === null &&
-    !session.isSubscriber &&
-    session.replyMode === REPLY_MODE.on
-  );
-}
-
 /** One worker's runner of pipelines. `run` takes and releases the latches itself. */
 export class PipelineBatch {
   readonly hold: Hold;
-  private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly facts: GateFacts;
   private readonly owners: PipelineBatchDeps['owners'];
@@ -93,7 +64,6 @@ export class PipelineBatch {
 
   constructor(deps: PipelineBatchDeps) {
     this.hold = new Hold(deps);
-    this.executor = deps.executor;
     this.ctx = deps.executor.ctx;
     this.facts = deps.facts;
     this.owners = deps.owners;
@@ -108,21 +78,21 @@ export class PipelineBatch {
   run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
     const { host } = this;
     const { commands, args } = pipeline;
-    if (pipeline.isHoldRefused || !fitsHold(commands[from + 1], args[from + 1])) return 0;
+    if (pipeline.isHoldRefused || !fitsBatch(commands[from + 1], args[from + 1], MAX_BYTES)) return 0;
     const bits = this.facts.stateBits();
     if (!this.admits(session, bits)) return 0;
     let end = this.qualifiedEnd(session, pipeline, from, bits);
     for (let i = from; host.ringMode && i < end; i++) if (host.isForwarded(args[i].keyShard)) end = i;
-    const next = this.runHolds(session, pipeline, from, end, stopAt, bits, session);
+    const next = this.runHolds(session, pipeline, from, end, stopAt, bits);
     pipeline.isHoldRefused = next === from && end > from;
     this.countUses(session, pipeline, from, next);
     return next - from;
   }
 
   /** Returns true if the commands of this client may run in holds while the state is `bits`. */
-  admits(session: Session, bits: number): boolean {
+  private admits(session: Session, bits: number): boolean {
     const { host } = this;
-    if (!allowsHolds(session)) return false;
+    if (!sessionAllowsBatch(session)) return false;
     if ((bits & GENERATION_BITS) !== host.generation) host.renew(bits);
     return host.placement?.beginBatch(session, bits) !== false;
   }
@@ -131,16 +101,15 @@ export class PipelineBatch {
    * Runs the commands from index `from` on, which qualify up to `qualified` in the state `bits`. Returns the index of
    * the first that has not run. See Hold.run.
    */
-  runHolds(
+  private runHolds(
     session: Session,
     pipeline: PipelineReader,
     from: number,
     qualified: number,
     stopAt: number,
     bits: number,
-    client: SlowLogClient,
   ): number {
-    const { executor, hold, host } = this;
+    const { hold, host } = this;
     const { commands, args } = pipeline;
     let mayShare = !this.ctx.settings.signalsMisses;
     let next = from;
@@ -149,11 +118,11 @@ export class PipelineBatch {
       let reads = first;
       while (reads < qualified && commands[reads]!.readsOnlyKeys) reads++;
       const isShared = mayShare && (reads === qualified || reads - first >= MIN_SHARED_READS);
-      const end = this.chooseShards(pipeline, first, isShared ? reads : qualified, isShared);
-      if (reads < end && executor.journalLags()) break;
-      executor.gateBits = bits & PROCESS_BITS;
-      if (!hold.begin(session, args[first], isShared)) break;
-      next = hold.run(session, pipeline, first, end, stopAt, client);
+      const maySpan = this.owners.inService <= MAX_WORKERS_IN_TURNS;
+      const end = hold.collect(pipeline, first, isShared ? reads : qualified, isShared, maySpan);
+      if (!hold.begin(session, args[first], isShared, reads < end, bits)) break;
+      next = hold.run(session, pipeline, first, end, stopAt);
+      hold.end(session, pipeline, first, next);
       if (hold.needsExclusive) mayShare = false;
       else if (!hold.continues) break;
     }
@@ -164,49 +133,17 @@ export class PipelineBatch {
    * Returns the index behind the commands from `from` on that qualify. One that the state `bits`, the placement or the
    * user's rights forbid is left to the dispatcher, which refuses it.
    */
-  qualifiedEnd(session: Session, { commands, args: all, count }: PipelineReader, from: number, bits: number): number {
+  private qualifiedEnd(
+    session: Session,
+    { commands, args: all, count }: PipelineReader,
+    from: number,
+    bits: number,
+  ): number {
     const { placement } = this.host;
-    const { user, db } = session;
-    for (let i = from; i < count; i++) {
-      const command = commands[i];
-      const args = all[i];
-      if (!fitsHold(command, args) || (bits & command!.gateBits) !== 0) return i;
-      if (placement !== null && !placement.admitsBatch(session, command!, args.keySlot)) return i;
-      if (!user.isUnrestricted && !mayRun(user, command!, args, db)) return i;
-    }
+    for (let i = from; i < count; i++)
+      if (!fitsBatch(commands[i], all[i], MAX_BYTES) || !admitsToBatch(session, commands[i]!, all[i], bits, placement))
+        return i;
     return count;
-  }
-
-  /**
-   * Puts the shards of the commands from index `from` to `end` - 1 into `ctx.held`, as far as one hold may have them.
-   * Returns the index behind the last such command.
-   */
-  private chooseShards({ args }: PipelineReader, from: number, end: number, isShared: boolean): number {
-    const { ctx, uses } = this;
-    const { held } = ctx;
-    let count = 0;
-    for (let i = from; i < end && count < uses.length; i++) {
-      const shard = args[i].keyShard;
-      if (uses[shard] !== 0) continue;
-      if (count > 0 && !isShared && !this.mayWriteBoth(held[0], shard)) {
-        end = i;
-        break;
-      }
-      uses[shard] = 1;
-      let at = count++;
-      for (; at > 0 && held[at - 1] > shard; at--) held[at] = held[at - 1];
-      held[at] = shard;
-    }
-    for (let i = 0; i < count; i++) uses[held[i]] = 0;
-    ctx.heldCount = count;
-    return end;
-  }
-
-  /** Returns true if one hold should take the latches of both shards. It reads them without these, as a hint. */
-  private mayWriteBoth(a: number, b: number): boolean {
-    const { headerWords } = this.ctx;
-    const interest = headerWords[a][SHARD.interest] | headerWords[b][SHARD.interest];
-    return (interest & INTEREST.waiters) === 0 && this.owners.inService <= MAX_WORKERS_IN_TURNS;
   }
 
   /** Counts the commands from index `from` to `end` - 1 by shard. */

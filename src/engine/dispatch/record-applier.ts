@@ -5,11 +5,13 @@
  *
  * The caller reads the records, decides what an error reply means, and says when to try again.
  */
+
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../api/command.ts';
-import { BUSY, DONE, GATE, type Verdict } from '../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, GATE } from '../api/session/verdict.ts';
+import type { Attempt } from './attempt.ts';
 import type { Executor } from './executor.ts';
 import { NO_SUCH_DATABASE } from './record-errors.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
@@ -35,9 +37,6 @@ export const FROM_SERVER: RecordSource = { isStored: false, isFollowed: true };
 
 /** The shard number of a record that may use any shard. */
 export const ANY_SHARD = -1;
-
-/** A record requests priority for its latches after this number of attempts. */
-export const ATTEMPTS_BEFORE_PRIORITY = 8;
 
 /** Routes and runs the records of one source on an executor, without the gate. */
 export class RecordApplier {
@@ -86,24 +85,16 @@ export class RecordApplier {
     return found < SEVERAL_SHARDS ? routeError(found) : null;
   }
 
-  /**
-   * Runs a routed record under its latches. `build` has the value of its long payload, if that was built ahead. Returns
-   * DONE, BUSY or GATE. After BUSY this thread will be woken, except for a file, whose loader tries again by itself.
-   */
+  /** Runs a routed record as a single command. See `Executor.execute`. The records of a file touch no key. */
   apply(
     command: Command,
     args: Args,
     db: number,
     reply: ReplyWriter,
-    priority = false,
-    build: PayloadBuild | null = null,
-  ): Verdict {
-    const { executor } = this;
-    if (!this.source.isFollowed) return executor.execute(command, args, reply, db, true);
-    executor.ctx.build = build;
-    const outcome = executor.executeWaiting(command, args, reply, db, false, priority);
-    executor.ctx.build = null;
-    return outcome;
+    gateBits: number,
+    attempt: Attempt,
+  ): ExecutionResult {
+    return this.executor.execute(command, args, reply, db, !this.source.isFollowed, gateBits, attempt);
   }
 
   /**
@@ -123,7 +114,7 @@ export class RecordApplier {
    * all of it. `mayGoOn` is asked after each step. Returns DONE, BUSY (this thread will be woken), or GATE if `mayGoOn`
    * has ended the turn.
    */
-  buildAhead(build: PayloadBuild, priority: boolean, mayGoOn: () => boolean): Verdict {
+  buildAhead(build: PayloadBuild, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
     const { executor } = this;
     for (; !build.isDone; priority = false) {
       executor.ctx.held[0] = build.ks.shard;

@@ -11,12 +11,12 @@
  */
 
 import { READ_ONLY_ARENA } from '../../../native-free-shm/memory/arena.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
-import { DONE, GATE, RUN, type Verdict } from '../api/session/verdict.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 
@@ -35,28 +35,10 @@ export class SharedReads {
     this.ctx = executor.ctx;
   }
 
-  /** False if the next read has effects: its keys are tracked, its misses are announced, or a guard stores the time. */
+  /** False if the next read has effects: its keys are tracked, or its misses are announced. */
   get isAllowed(): boolean {
     const { reads, settings } = this.ctx;
-    return !settings.signalsMisses && (reads === null || reads.readerWorker < 0) && this.executor.guard === null;
-  }
-
-  /**
-   * Runs a command under its shared latches, and releases them. Returns DONE, GATE, or RUN if it needs latches of its
-   * own.
-   */
-  runHeld(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
-    const { executor } = this;
-    if (!executor.checkState()) return GATE;
-    const start = reply.pos;
-    let isDone = this.begin(args, reply, db, noTouch);
-    if (isDone) {
-      executor.touchHeld(command, args);
-      isDone = this.run(command, args, reply);
-    }
-    executor.latching.release();
-    if (isDone && executor.large.active) executor.finishLarge(reply, start, command);
-    return isDone ? DONE : RUN;
+    return !settings.signalsMisses && (reads === null || reads.readerWorker < 0);
   }
 
   /** Begins an operation. Returns false if a shard is ahead of the clock, or if its commands may have to wait. */
@@ -77,6 +59,7 @@ export class SharedReads {
   /** Works like Executor.runCommand. Returns false, and leaves no reply, if the command needs latches of its own. */
   run(command: Command, args: Args, reply: ReplyWriter): boolean {
     const { executor, ctx } = this;
+    if (ASSERTS_LATCHES) executor.latching.assertions.mayRun(ctx, false);
     const { counters, changes } = ctx;
     const start = reply.pos;
     const hits = counters[HITS];

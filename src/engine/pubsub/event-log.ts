@@ -203,7 +203,7 @@ export class EventLog {
 
   /** True if any client is in MONITOR. Each command checks it. */
   get anyMonitor(): boolean {
-    return this.i32[WANTED + 3] !== 0;
+    return hasMonitors(this.i32);
   }
 
   /** Sets or clears a bit for this worker. With its first bit it starts to read, at the head. */
@@ -405,4 +405,9 @@ export class EventLog {
       show(record);
     }
   }
+}
+
+/** Returns true if any client is in MONITOR. `control` views EventLogMemory.control. */
+export function hasMonitors(control: Int32Array): boolean {
+  return control[WANTED + 3] !== 0;
 }

@@ -61,13 +61,12 @@ export class CommandStats {
     this.threads = memory.threads;
   }
 
-  /** Counts a call. `micros` is its time, or 0 if unknown. `failed` says that it returned an error. */
-  called(command: number, micros: number, failed: boolean): void {
+  /** Counts `count` calls. `failed` says that they returned an error. */
+  called(command: number, failed: boolean, count = 1): void {
     const at = command * FIELDS;
     const own = this.own;
-    own[at + CALLS]++;
-    if (micros > 0) this.timed(command, micros, true);
-    if (failed) own[at + FAILED]++;
+    own[at + CALLS] += count;
+    if (failed) own[at + FAILED] += count;
   }
 
   /**

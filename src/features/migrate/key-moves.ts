@@ -119,7 +119,7 @@ export class KeyMoves {
     if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.markWrite(command, start);
     if (error === null) reply.ok();
     else reply.error(error);
-    if (!move.isInExec) dispatcher.replies.finish(session, command, start);
+    if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start);
     session.spliced?.expectDeferred();
     dispatcher.replies.complete(session, start);
     dispatcher.publish();

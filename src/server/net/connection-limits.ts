@@ -4,7 +4,6 @@ import { OUTPUT_LIMIT_NUMBERS } from '../../config/settings-codec-lists.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX } from '../../config/settings-table.ts';
 import { replyLimitFor } from '../../engine/api/command-settings.ts';
-import { loggedFrom } from '../../engine/api/session/size-logs.ts';
 
 /** client-output-buffer-limit for one class of connections; Infinity where the setting is 0. */
 export interface OutputLimit {
@@ -24,9 +23,6 @@ export interface ConnectionLimits {
   isFrugal: boolean;
   /** A batch ends after this much output. */
   batchBytes: number;
-  /** COMMANDLOG records requests and replies from these sizes on. */
-  loggedRequestBytes: number;
-  loggedReplyBytes: number;
   /** The output limits, indexed by OUTPUT_CLASS. */
   readonly output: readonly OutputLimit[];
 }
@@ -34,7 +30,6 @@ export interface ConnectionLimits {
 /** The classes of connections, in the order of the setting client-output-buffer-limit. */
 export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
 
-/** These limits apply until a client has logged in. The input limit fits the longest frame and one read. */
 export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
 export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
 /** Some data commands need a few words of the heap for each argument. */
@@ -46,16 +41,12 @@ const FRUGAL_BATCH_BYTES = 64 * 1024;
 /** Returns placeholder limits, which `readConnectionLimits` must fill in before use. */
 export function newConnectionLimits(): ConnectionLimits {
   const output = Object.values(OUTPUT_CLASS).map(() => ({ hardBytes: 0, softBytes: 0, softMs: 0 }));
-  const loggedRequestBytes = Number.POSITIVE_INFINITY;
-  const loggedReplyBytes = Number.POSITIVE_INFINITY;
   return {
     queryBytes: 0,
     bulkBytes: 0,
     replyBytes: replyLimitFor(0),
     isFrugal: false,
     batchBytes: BATCH_BYTES,
-    loggedRequestBytes,
-    loggedReplyBytes,
     output,
   };
 }
@@ -67,8 +58,6 @@ export function readConnectionLimits(settings: SettingsStore, into: ConnectionLi
   into.replyBytes = replyLimitFor(into.bulkBytes);
   into.isFrugal = settings.number('maxmemory') !== 0;
   into.batchBytes = into.isFrugal ? FRUGAL_BATCH_BYTES : BATCH_BYTES;
-  into.loggedRequestBytes = loggedFrom(settings, 'request');
-  into.loggedReplyBytes = loggedFrom(settings, 'reply');
   const first = INDEX['client-output-buffer-limit'];
   for (let i = 0; i < into.output.length; i++) {
     const at = first + i * OUTPUT_LIMIT_NUMBERS;

@@ -34,7 +34,6 @@ import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
 import { BatchTimer } from './batch-timer.ts';
-import { recordReply, recordRequest } from './command-sizes.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { ConnectionThread } from './connection-thread.ts';
@@ -245,8 +244,6 @@ export class Connection implements Peer, OutputOwner {
     const { isAnonymous } = this;
     const capacity = this.output.hardCapacity();
     let endsAt = reply.pos + Math.min(limits.batchBytes, capacity);
-    // Only beyond this output can a reply be large enough for COMMANDLOG.
-    let stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
     reply.max = reply.pos + capacity;
     let untilClock = COMMANDS_PER_CLOCK;
     reader.maxBulkBytes = limits.bulkBytes;
@@ -264,14 +261,12 @@ export class Connection implements Peer, OutputOwner {
         if (next === PROTOCOL_ERROR) this.protocolError();
         return next === NEED_MORE ? pos : end;
       }
-      if (pipeline.ends[pipeline.count - 1] - pos >= limits.loggedRequestBytes) recordRequest(session, pipeline, pos);
       for (let i = 0; i < pipeline.count; i++) {
         if (untilClock <= 0) {
-          if (this.timer.nextSegment()) endsAt = stopAt = -1;
+          if (this.timer.nextSegment()) endsAt = -1;
           untilClock = COMMANDS_PER_CLOCK;
         }
-        const replyAt = reply.pos;
-        const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, stopAt) : 0;
+        const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, endsAt) : 0;
         if (ran > 1) i += ran - 1;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];
@@ -296,13 +291,9 @@ export class Connection implements Peer, OutputOwner {
           this.ending = true;
           return end;
         }
-        if (reply.pos > stopAt) {
-          recordReply(session, pipeline, i, reply.pos - (ran === 0 ? replyAt : pipelineBatch.hold.lastReplyAt));
-          if (reply.pos > endsAt) {
-            this.hasBacklog = pos < end;
-            return pos;
-          }
-          stopAt = Math.min(endsAt, reply.pos + limits.loggedReplyBytes - 1);
+        if (reply.pos > endsAt) {
+          this.hasBacklog = pos < end;
+          return pos;
         }
       }
       reader.authenticated = open || session.authenticated;

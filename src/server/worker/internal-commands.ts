@@ -1,9 +1,10 @@
 /** Commands that the server gives itself. Sinks of records, WATCH and key events see them like all others. */
+
 import { DONE } from '../../engine/api/session/verdict.ts';
+import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
 import type { Args } from '../../resp/args.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import { PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 const reply = new ReplyWriter(256);
@@ -23,9 +24,8 @@ export function tryInternalCommand(worker: WorkerThread, args: Args, db: number,
   pushes.reads.beginForwarded(-1, -1, false);
   args.located = 0;
   executor.router.route(command, args, db);
-  executor.gateBits = stateBits & PROCESS_BITS;
   reply.rewind(0);
-  const outcome = executor.execute(command, args, reply, db, true);
+  const outcome = executor.execute(command, args, reply, db, true, stateBits, FIRST_ATTEMPT);
   executor.batch.clear();
   return outcome === DONE ? decodeReplies(reply.buf.subarray(0, reply.pos))[0] : null;
 }

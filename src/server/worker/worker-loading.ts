@@ -13,7 +13,8 @@ import type { WorkerThread } from './worker-thread.ts';
 
 /** Returns the loader. It makes its executors and scripts only when it needs them. */
 export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps, 'host'>): WorkerLoader {
-  const { access, control, scripting, settings, server, timing } = worker;
+  const { access, control, scripting, settings, server } = worker;
+  const { calls } = worker.dispatcher;
   const nowMs = worker.host.clock.wallMs;
   return new WorkerLoader({
     host: worker.host,
@@ -22,7 +23,7 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps,
     send: (message) => control.send(message),
     fail: (error) => control.die(error),
     makeExecutor: () => replayExecutor(worker),
-    makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, timing, nowMs }),
+    makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, calls, nowMs }),
     library: (code) => scripting.storeGlobal(Buffer.from(code, 'latin1')),
     delayMicros: () => settings.number('key-load-delay'),
     unknownTypes: new UnknownTypes(settings, (text) => control.logAt('warning', text)),

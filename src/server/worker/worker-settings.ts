@@ -20,9 +20,6 @@ function mayHoldReplies({ settings }: WorkerThread): boolean {
 export function copySettings(worker: WorkerThread): void {
   const { settings, executor, dispatcher, latency, limits, pushes, slowScripts } = worker;
   readConnectionLimits(settings, limits);
-  worker.server.hotKeys.refresh();
-  // Limits of 0 make connections note every command.
-  if (worker.server.hotKeys.isActive) limits.loggedRequestBytes = limits.loggedReplyBytes = 0;
   executor.memory.container = worker.server.samples.container;
   readEvictionSettings(settings, executor.memory, worker.evictor);
   worker.scripting.maxMemory = executor.memory.maxBytes;

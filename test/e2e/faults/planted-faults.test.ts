@@ -21,9 +21,9 @@ const LATCH = 'native-free-shm/sync/latch.ts';
 const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
 const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
 /** Where a unit releases its latches, and where its handler is about to begin. */
-const RELEASE = '    this.latching.release();\n    if (this.large.active)';
+const RELEASE = '    this.latching.release();\n    if (this.large.active';
 const RELEASE_OF_RUN = 'for (let k = 0; k < this.shardCount; k++) this.latches[this.shards[k]].release();';
-const BEGIN = 'const start = reply.pos;\n    this.runCommand(command, args, reply);';
+const BEGIN = 'this.touchHeld(command, args);';
 
 /** Delays each lookup, so that its result is used later. */
 const SLOW_LOOKUP: Plant = {
@@ -32,13 +32,17 @@ const SLOW_LOOKUP: Plant = {
   replacement: `const h = ks.find(db, this.hashes[arg], args.buf, args.starts[arg], args.ends[arg]); ${busy(15)}`,
 };
 const NO_RELEASE_AT_END: Plant[] = [
-  { file: EXECUTOR, text: RELEASE, replacement: '    if (this.large.active)' },
+  { file: EXECUTOR, text: RELEASE, replacement: '    if (this.large.active' },
   { file: RUNS, text: RELEASE_OF_RUN, replacement: '' },
 ];
 const LATCH_NOT_TAKEN: Plant[] = [
   SLOW_LOOKUP,
-  { file: EXECUTOR, text: 'return latching.acquire() ?', replacement: 'return true ?' },
-  { file: RUNS, text: '!executor.latching.acquire(isShared) || ', replacement: '' },
+  {
+    file: EXECUTOR,
+    text: 'attempt.waits ? latching.acquireWaiting(attempt.priority) : latching.acquire()',
+    replacement: 'true',
+  },
+  { file: EXECUTOR, text: '!this.sharedReads.isAllowed', replacement: 'true' },
   ...NO_RELEASE_AT_END,
 ];
 const RELEASED_TOO_EARLY: Plant[] = [
@@ -50,11 +54,11 @@ const RELEASED_TOO_EARLY: Plant[] = [
 /** A run releases the latch after its first command and continues. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
-  { file: RUNS, text: RELEASE_OF_RUN, replacement: `if (i === from) ${RELEASE_OF_RUN}` },
+  { file: RUNS, text: RELEASE_OF_RUN, replacement: `if (to === from) ${RELEASE_OF_RUN}` },
   {
     file: RUNS,
     text: 'this.lastReplyAt = start;',
-    replacement: `this.lastReplyAt = start; if (i === from + 1) ${RELEASE_OF_RUN}`,
+    replacement: `this.lastReplyAt = start; if (i === from) ${RELEASE_OF_RUN}`,
   },
   { file: RUNS, text: '!this.latches[args.keyShard].isSought() &&', replacement: '' },
 ];

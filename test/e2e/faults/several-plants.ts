@@ -7,9 +7,9 @@ const SEVERAL = 'src/engine/dispatch/atomic/atomic-batch.ts';
 export const LAST_LATCH_NOT_TAKEN: readonly Plant[] = [
   {
     file: SEVERAL,
-    text: 'if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;',
+    text: 'const result = executor.acquire(writes, gateBits, attempt);',
     replacement: `if (count > 1) ctx.heldCount--;
-      if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;
+      const result = executor.acquire(writes, gateBits, attempt);
       ctx.heldCount = count; this.untaken = count > 1 ? latched[count - 1] : -1;`,
   },
   {

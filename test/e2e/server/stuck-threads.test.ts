@@ -75,13 +75,13 @@ describeSkein('a long command', () => {
 
   const byWriter: Plant = {
     file: 'src/engine/dispatch/executor.ts',
-    text: '    this.latching.release();\n    if (this.large.active)',
-    replacement: "    if (command.fullName !== 'getdel') this.latching.release(); if (this.large.active)",
+    text: '    this.latching.release();\n    if (this.large.active',
+    replacement: "    if (command.fullName !== 'getdel') this.latching.release(); if (this.large.active",
   };
   const byReader: Plant = {
-    file: 'src/engine/dispatch/shared-reads.ts',
-    text: '    executor.latching.release();',
-    replacement: "    if (command.fullName !== 'strlen') executor.latching.release();",
+    file: 'src/engine/dispatch/executor.ts',
+    text: '    this.latching.release();\n    if (this.large.active',
+    replacement: "    if (command.fullName !== 'strlen') this.latching.release(); if (this.large.active",
   };
 
   test.each([

@@ -1,13 +1,11 @@
 /**
- * HOTKEYS: which keys take most time or traffic. While it is off, nothing happens; while it is on, connections report
- * each command here (`begin`, `end`), as they otherwise do for large messages only. From `SAMPLE 256` on they report
- * nothing: the commands that are timed anyway are enough (src/engine/dispatch/load-samples.ts), and the totals are
- * estimates.
+ * HOTKEYS: which keys take most time or traffic. While it is on, every command is timed and reported here
+ * (src/engine/dispatch/load-samples.ts). From `SAMPLE 256` on, the commands that are timed anyway are enough, and the
+ * totals are estimates.
  *
  * Invariant: after a change of `control`, the epoch of the settings changes, so that all workers call refresh().
  */
 
-import { performance } from 'node:perf_hooks';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { quickRandom32 } from '../../../env/random.ts';
@@ -36,6 +34,11 @@ export function requestBytes({ count, starts, ends }: Args): number {
   let bytes = integerBytes(count) + 3;
   for (let i = 0; i < count; i++) bytes += ends[i] - starts[i] + integerBytes(ends[i] - starts[i]) + 5;
   return bytes;
+}
+
+/** Returns true if HOTKEYS is tracking with a ratio that needs every call. `control` views HotKeysMemory.control. */
+export function tracksEveryCall(control: Float64Array): boolean {
+  return control[CONTROL.state] === TRACKING && control[CONTROL.ratio] < SAMPLE_EVERY;
 }
 
 export interface HotKeysOptions {
@@ -73,9 +76,9 @@ export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffi
 
 /** One worker's access to the HOTKEYS tracking, whose state and table are in shared memory. */
 export class HotKeys {
-  /** True if connections of this thread report their commands. */
+  /** True if every command must be timed and reported. */
   isActive = false;
-  /** True if it gets the timed commands instead. */
+  /** True if it gets only the commands that are timed anyway. */
   takesSamples = false;
   private readonly control: Float64Array;
   private readonly totals: Float64Array;
@@ -86,8 +89,6 @@ export class HotKeys {
   private readonly hasher: HalfSipHash;
   private readonly nowMs: () => number;
   private positions = new Int32Array(64);
-  private requestBytes = 0;
-  private beganAt = 0;
 
   constructor(
     memory: HotKeysMemory,
@@ -108,9 +109,8 @@ export class HotKeys {
 
   /** Reads the shared state again. It runs after each change of the settings. */
   refresh(): void {
-    const isTracking = this.control[CONTROL.state] === TRACKING;
-    this.takesSamples = isTracking && this.control[CONTROL.ratio] >= SAMPLE_EVERY;
-    this.isActive = isTracking && !this.takesSamples;
+    this.isActive = tracksEveryCall(this.control);
+    this.takesSamples = this.control[CONTROL.state] === TRACKING && !this.isActive;
   }
 
   get isTracking(): boolean {
@@ -175,23 +175,6 @@ export class HotKeys {
       dearest: byTime ? table.top(count, METRIC.micros) : [],
       busiest: byTraffic ? table.top(count, METRIC.netBytes) : [],
     };
-  }
-
-  /** Notes that a command begins, whose request has `requestBytes` bytes. */
-  begin(requestBytes: number): void {
-    this.requestBytes = requestBytes;
-    this.beganAt = performance.now();
-  }
-
-  /** Works like `begin` for a command whose request is no longer at hand. */
-  beginWaited(args: Args): void {
-    this.begin(requestBytes(args));
-  }
-
-  /** Counts the command that began last, which has now ended. */
-  end(command: CommandInfo | null, args: Args, replyBytes: number): void {
-    if (command !== null)
-      this.add(command, args, (performance.now() - this.beganAt) * 1000, this.requestBytes + replyBytes, 1);
   }
 
   /** Counts a command that represents `calls` calls. */

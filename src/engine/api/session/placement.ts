@@ -10,7 +10,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Session } from './session.ts';
-import { RUN, type Verdict } from './verdict.ts';
+import { type AdmissionResult, type CONFIRM, type DispatchResult, type RETRY, RUN } from './verdict.ts';
 
 /** The slots whose keys were all on this node at one moment. */
 export interface LocalSlots {
@@ -45,7 +45,12 @@ export abstract class Placement {
    * Sees each command first, also one that MULTI will queue. `command` is null if it is unknown. Returns RUN, BUSY or
    * CONFIRM (both make it wait), REDIRECT, or, if it has taken the command over, ANSWERED, PARKED or LATER.
    */
-  abstract arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict;
+  abstract arrive(
+    session: Session,
+    command: CommandInfo | null,
+    args: Args,
+    bits: number,
+  ): AdmissionResult | DispatchResult;
 
   /** Notes that the client's command has been parked, and is about to arrive again. */
   repeat(_session: Session): void {}
@@ -54,15 +59,15 @@ export abstract class Placement {
    * Sees a command of the right form just before it runs, if the state word has gate bits. Returns RUN, ANSWERED or
    * PARKED.
    */
-  admit(_session: Session, _command: CommandInfo, _args: Args, _bits: number): Verdict {
+  admit(_session: Session, _command: CommandInfo, _args: Args, _bits: number): typeof RUN | DispatchResult {
     return RUN;
   }
 
   /** Sees a waiting command before each attempt. Returns RUN, BUSY, CONFIRM, REDIRECT or RETRY. */
-  abstract resume(session: Session, command: CommandInfo, args: Args, bits: number): Verdict;
+  abstract resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY;
 
   /** Runs under the latches after the verdict CONFIRM. Returns RUN, BUSY or REDIRECT. */
-  confirm(_session: Session, _command: CommandInfo, _args: Args): Verdict {
+  confirm(_session: Session, _command: CommandInfo, _args: Args): Exclude<AdmissionResult, typeof CONFIRM> {
     return RUN;
   }
 

@@ -1,6 +1,6 @@
 /**
- * The logs of large requests and large replies (COMMANDLOG), as SLOWLOG is that of slow commands. The caller compares
- * sizes with the limits first, for a whole batch if possible, so that commands of usual size cost nothing.
+ * The logs of large requests and large replies (COMMANDLOG), as SLOWLOG is that of slow commands. CommandTiming reports
+ * only the calls that can reach a limit, so commands of usual size cost nothing.
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -27,24 +27,24 @@ export class SizeLogs {
     this.nowMs = nowMs;
   }
 
-  /** Records a request of `bytes` bytes if it is large. Nothing is recorded for an unknown command (null). */
-  recordRequest(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
+  /** Records a request of `bytes` bytes if it is large. */
+  recordRequest(command: CommandInfo, args: Args, bytes: number, client: SlowLogClient): void {
     this.record(this.requests, 'request', command, args, bytes, client);
   }
 
-  recordReply(command: CommandInfo | null, args: Args, bytes: number, client: SlowLogClient): void {
+  recordReply(command: CommandInfo, args: Args, bytes: number, client: SlowLogClient): void {
     this.record(this.replies, 'reply', command, args, bytes, client);
   }
 
   private record(
     log: SlowLog,
     what: 'request' | 'reply',
-    command: CommandInfo | null,
+    command: CommandInfo,
     args: Args,
     bytes: number,
     client: SlowLogClient,
   ): void {
-    if (command === null || bytes < loggedFrom(this.settings, what)) return;
+    if (bytes < loggedFrom(this.settings, what)) return;
     const limits = slowLogLimits(this.settings, SETTINGS[what].max);
     log.add(args, (arg) => isSecretArgument(command, args, arg), bytes, this.nowMs(), client, limits);
   }

@@ -1,43 +1,41 @@
 /**
- * What has become of a command, or what is to become of it. Every step from the connection to the executor returns one
- * of these.
+ * The results of the three stages that a command passes: admission, execution and dispatch. The constants have
+ * distinct values, so a function can return a union of two types.
  */
 
-/** The command has run, and its reply is in the reply buffer. It has not been counted yet. */
+/** The command has run, and its reply is in the reply buffer. */
 export const DONE = 0;
 /**
- * Nothing has happened, and the command must wait: a latch is busy, a key is locked, a shard is ahead of the clock, or
- * its slot is held.
+ * Nothing has changed, and the command must wait: a latch is busy, a key is locked, a shard is ahead of the clock, or
+ * the placement holds its slot.
  */
 export const BUSY = 1;
-/** Nothing has happened, because the state of the server has changed since the gate. */
+/** Nothing has changed, and the command must pass the gate again, usually because the server's state has changed. */
 export const GATE = 2;
-/** The command is finished and counted. Its reply is in the reply buffer, or another node will send it. */
+/** Nothing has changed, because the command needs more latches, or exclusive latches instead of shared ones. */
+export const NEEDS_LATCHES = 10;
+
+/** The result of one attempt to run a command under its latches. */
+export type ExecutionResult = typeof DONE | typeof BUSY | typeof GATE;
+
+/** The command is finished and counted. Its reply is in the reply buffer, or another node will send the reply. */
 export const ANSWERED = 3;
-/** The session is parked. The reply comes later, through its peer. */
+/** The session is parked. The reply comes later, through the session's peer. */
 export const PARKED = 4;
-/** Nothing has happened, because the command must wait for the end of the script that runs on this thread. */
+/** Nothing has changed. The caller must dispatch the command again after the script that runs on this thread. */
 export const LATER = 5;
-/** The command may go on to its next step. */
+
+/** What the dispatcher tells the connection. */
+export type DispatchResult = typeof ANSWERED | typeof PARKED | typeof LATER;
+
+/** The command may run on this node. */
 export const RUN = 6;
 /** The command may run only if `Placement.confirm` agrees under its latches. */
 export const CONFIRM = 7;
-/** The command belongs to another node. `Placement.error` has its reply. */
+/** The command belongs to another node. `Placement.error` contains the reply. */
 export const REDIRECT = 8;
 /** The command has waited, and must be dispatched again as if it had just arrived. */
 export const RETRY = 9;
-/** Nothing has happened, because a command of a script needs shards that are not latched. */
-export const NEEDS_LATCHES = 10;
 
-export type Verdict =
-  | typeof DONE
-  | typeof BUSY
-  | typeof GATE
-  | typeof ANSWERED
-  | typeof PARKED
-  | typeof LATER
-  | typeof RUN
-  | typeof CONFIRM
-  | typeof REDIRECT
-  | typeof RETRY
-  | typeof NEEDS_LATCHES;
+/** A placement's decision whether this node may run a command. */
+export type AdmissionResult = typeof RUN | typeof BUSY | typeof CONFIRM | typeof REDIRECT;

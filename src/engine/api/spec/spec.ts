@@ -205,6 +205,8 @@ export interface CommandFacts {
   needsAllKeys?: true;
   /** It is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
   runsOnClientThread?: true;
+  /** An attached thread must not run this read: it needs the latest use of a key, key versions, or the client. */
+  needsWorker?: true;
   /** In cluster mode it runs in an open slot whichever keys are here (MIGRATE). */
   movesKeys?: true;
   /** It runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */

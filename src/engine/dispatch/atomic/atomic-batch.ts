@@ -20,10 +20,11 @@ import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { ERR, exceptionError } from '../../api/errors.ts';
-import { BUSY, DONE, GATE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
+import type { Attempt } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
 import { KEY_IS_MOVING } from '../waiting/key-locks.ts';
@@ -45,6 +46,8 @@ export class AtomicBatch {
   messages: TransactionMessages | null = null;
   /** The thread's count of changes when the batch began. */
   private changesBefore = 0;
+  /** The state in which the running batch was admitted. */
+  private gateBits = 0;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly shards: number;
@@ -99,23 +102,18 @@ export class AtomicBatch {
 
   /**
    * Takes the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has
-   * happened, and the caller collects again. `waits` and `priority` work as in `Executor.executeWaiting`. `writes` is
-   * true if a command may write.
+   * happened, and the caller collects again. The other arguments are those of `Executor.acquire`.
    */
-  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
+  latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, ctx } = this;
     const { latched, latchedMark } = this;
     let count = 0;
     for (let shard = 0; shard < this.shards; shard++) if (latchedMark[shard] !== 0) latched[count++] = shard;
     for (let i = 0; i < count; i++) ctx.held[i] = latched[i];
     ctx.heldCount = count;
-    if (writes && executor.journalLags()) {
-      if (waits && priority) executor.latching.leavePriority();
-      if (waits) executor.awaitSinks();
-      return BUSY;
-    }
-    if (waits ? !executor.latching.acquireWaiting(priority) : !executor.latching.acquire()) return BUSY;
-    if (!executor.checkState()) return GATE;
+    const result = executor.acquire(writes, gateBits, attempt);
+    if (result !== DONE) return result;
+    this.gateBits = gateBits;
     for (let i = 0; i < count; i++) if (this.isSettling(latched[i])) return executor.giveWay();
     const now = executor.enterShards();
     if (executor.isAhead && executor.waitsForTime(writes, now)) {
@@ -156,7 +154,13 @@ export class AtomicBatch {
    * (rule "scripts can be undone"): they capture the arenas of `latched` after latchCollected, and restore them before
    * releaseLatches.
    */
-  runNested(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): Verdict {
+  runNested(
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    db: number,
+    noTouch: boolean,
+  ): typeof DONE | typeof NEEDS_LATCHES {
     const { executor, ctx } = this;
     const error = this.route(command, args, db);
     if (error !== null) {
@@ -194,7 +198,7 @@ export class AtomicBatch {
   }
 
   /** Ends a batch that has changed nothing, and must wait for a locked key. */
-  waitForLocks(): Verdict {
+  waitForLocks(): ExecutionResult {
     this.releaseLatches();
     return BUSY;
   }
@@ -228,9 +232,10 @@ export class AtomicBatch {
     }
     // A script without keys held no latch so far, so a replica or a pause may have come
     // (rule "decide under the latch").
-    if (before === 0 && !(this.executor.isStateUnchanged() && this.ctx.isCurrent())) return this.releaseFrom(0);
+    if (before === 0 && !(this.executor.isStateUnchanged(this.gateBits) && this.ctx.isCurrent()))
+      return this.releaseFrom(0);
     // The slot table changes without latches.
-    if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged()) return this.releaseFrom(before);
+    if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged(this.gateBits)) return this.releaseFrom(before);
     if (before === 0) this.ctx.counters[COUNTER.latchHolds]++;
     const clock = this.executor.usageBits();
     for (let i = before; i < this.latchedCount; i++) {

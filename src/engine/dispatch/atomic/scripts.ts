@@ -21,7 +21,7 @@ import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import { ALLOWED, findDryRunDenial } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
-import { DONE, NEEDS_LATCHES, type Verdict } from '../../api/session/verdict.ts';
+import { DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { type KnownCommand, OUTCOME, type ScriptEngine, type ScriptHost } from '../../scripting/engine.ts';
 import { lowerCaseName, RecentNames } from '../../scripting/recent-names.ts';
@@ -30,13 +30,13 @@ import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 import { RUNS, TEXT_BYTES } from '../../scripting/script-store.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import { countCall } from '../call-statistics.ts';
+import type { Attempt } from '../attempt.ts';
+import type { CallStatistics } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
-import type { CommandTiming } from '../command-timing.ts';
+import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, refuseByFlags, refuseStale } from '../gate.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
-import { feedMonitors } from '../monitor-feed.ts';
 import { refuseInScript } from '../rights.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 import { BatchUndo } from './batch-undo.ts';
@@ -105,7 +105,7 @@ export class Scripts implements ScriptHost {
   private readonly runtime: ScriptRuntime;
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
-  private readonly timing: CommandTiming;
+  private readonly calls: CallStatistics;
   private readonly batchUndo: BatchUndo;
   /** Scripts that use keys which they do not declare: they run with all latches. */
   private readonly undeclared = new Set<string>();
@@ -142,7 +142,7 @@ export class Scripts implements ScriptHost {
     runtime: ScriptRuntime;
     facts: GateFacts;
     counters: Float64Array;
-    timing: CommandTiming;
+    calls: CallStatistics;
   }) {
     this.server = parts.server;
     this.scriptLog = new ScriptLog(parts.server);
@@ -152,13 +152,20 @@ export class Scripts implements ScriptHost {
     this.runtime = parts.runtime;
     this.facts = parts.facts;
     this.counters = parts.counters;
-    this.timing = parts.timing;
+    this.calls = parts.calls;
     this.recentKeys = new RecentKeys(parts.executor.router);
     this.batchUndo = new BatchUndo(parts.executor.ctx, parts.atomicBatch);
   }
 
   /** Works like Transactions.run for a script command. */
-  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
+  run(
+    session: Session,
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    gateBits: number,
+    attempt: Attempt,
+  ): ExecutionResult {
     this.isErrorCounted = false;
     const called = this.resolve(command, args);
     if (typeof called === 'string') {
@@ -170,7 +177,7 @@ export class Scripts implements ScriptHost {
     this.collect(called, args);
     const modes = session.hasMode ? this.modes : null;
     modes?.begin(session, command, args);
-    const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, waits, priority);
+    const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
     const mayMeetLock = atomicBatch.hasLocks && called.mayWrite;
     if (mayMeetLock && executor.locks.isAnyKeyLocked(command, args)) return atomicBatch.waitForLocks();
@@ -194,7 +201,7 @@ export class Scripts implements ScriptHost {
       this.remember(called.name);
       this.counters[COUNTER.scriptsTakenBack]++;
       // The script runs again, now with all latches.
-      return this.run(session, command, args, reply, waits, priority);
+      return this.run(session, command, args, reply, gateBits, attempt);
     }
     if (this.undoable) this.batchUndo.keep();
     modes?.finish(reply, mark);
@@ -400,27 +407,20 @@ export class Scripts implements ScriptHost {
     const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);
     if (refusal !== null || command === null) {
       if (this.restart) return false;
-      if (command !== null) this.server.commandStats.rejected(command.id);
       reply.error(refusal!);
-      this.server.errorStats.count(reply.buf, 1, reply.pos);
+      this.calls.countRejection(command, reply, 0);
       return true;
     }
     const session = this.session!;
-    const { log } = this.server.pushes;
-    if (log.anyMonitor) feedMonitors(log, session, command, args, true);
     const start = reply.pos;
-    const { timing } = this;
-    const began = --timing.countdown[command.id] < 0 ? timing.begin(command.id) : 0;
+    const began = this.calls.beginCall(session, command, args, CALLER.script);
     if (command.isWrite && !this.markWrite()) return false;
     if (command.session !== null) {
       // A published message cannot be undone.
       if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
       runNestedSessionCommand(session, command, args, reply);
     } else if (!this.runData(command, args, reply)) return this.startAgain();
-    if (began !== 0) timing.endNested(command, began);
-    countCall(this.server, command, reply, start, false);
-    this.counters[COUNTER.commandsProcessed]++;
-    session.newCommands++;
+    this.calls.endCall(session, command, args, reply, start, began, CALLER.script);
     return true;
   }
 

@@ -16,17 +16,16 @@ import { type Command, withHandlers } from '../../api/command.ts';
 import { databaseAfter } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
-import { DONE, type Verdict } from '../../api/session/verdict.ts';
+import { DONE, type ExecutionResult } from '../../api/session/verdict.ts';
 import type { SplicedReply } from '../../api/session/waiting.ts';
-import { COUNTER } from '../../stats/server-counters.ts';
-import { countCall } from '../call-statistics.ts';
+import type { Attempt } from '../attempt.ts';
+import type { CallStatistics } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
-import type { CommandTiming } from '../command-timing.ts';
+import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import type { GateFacts } from '../gate.ts';
 import type { ClientViews } from '../modes/client-views.ts';
 import { SessionModes } from '../modes/session-modes.ts';
-import { feedMonitors } from '../monitor-feed.ts';
 import { refuseInExec } from '../rights.ts';
 import { AtomicBatch } from './atomic-batch.ts';
 import type { Scripts } from './scripts.ts';
@@ -123,8 +122,7 @@ export class Transactions {
   /** The script runner. The dispatcher sets it. */
   scripts: Scripts | null = null;
   private readonly reply: ReplyWriter;
-  private readonly timing: CommandTiming;
-  private readonly counters: Float64Array;
+  private readonly calls: CallStatistics;
   /** The command that EXEC runs. */
   private readonly args = new Args();
   /** The gaps in the reply of the running EXEC. */
@@ -139,8 +137,7 @@ export class Transactions {
     watches: Watches;
     executor: Executor;
     reply: ReplyWriter;
-    timing: CommandTiming;
-    counters: Float64Array;
+    calls: CallStatistics;
   }) {
     this.server = parts.server;
     this.watches = parts.watches;
@@ -148,8 +145,7 @@ export class Transactions {
     this.atomicBatch = new AtomicBatch(parts.executor);
     this.modes = new SessionModes({ ...parts, atomicBatch: this.atomicBatch });
     this.reply = parts.reply;
-    this.timing = parts.timing;
-    this.counters = parts.counters;
+    this.calls = parts.calls;
   }
 
   /** Queues a command and replies QUEUED. `flags` are those of the command and its script (script-flags.ts). */
@@ -165,16 +161,16 @@ export class Transactions {
 
   /**
    * Runs EXEC. After DONE the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE are as in
-   * `Executor.execute`, `waits` and `priority` as in `AtomicBatch.latchCollected`. A transaction that its `guard`
+   * `Executor.execute`, and so are `gateBits` and `attempt`. A transaction that its `guard`
    * undoes has no reply.
    */
   run(
     session: Session,
     exec: Command,
-    waits: boolean,
-    priority: boolean,
+    gateBits: number,
+    attempt: Attempt,
     guard: TransactionGuard | null = null,
-  ): Verdict {
+  ): ExecutionResult {
     const { executor, atomicBatch, reply, watches } = this;
     const transaction = session.multi!;
     if (transaction.aborted) {
@@ -185,7 +181,7 @@ export class Transactions {
     this.collect(session, transaction);
     const modes = session.hasMode ? this.modes : null;
     modes?.begin(session, exec, null);
-    const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, waits, priority);
+    const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, gateBits, attempt);
     if (outcome !== DONE) return outcome;
     if (atomicBatch.hasLocks && executor.locks.stopTransaction(transaction)) return atomicBatch.waitForLocks();
     const mark = reply.pos;
@@ -274,16 +270,9 @@ export class Transactions {
 
   /** Runs a queued command. Returns false if the client may no longer run it. */
   private runCommand(session: Session, command: Command, args: Args): boolean {
-    const { atomicBatch, reply, timing } = this;
+    const { atomicBatch, reply, calls } = this;
     const start = reply.pos;
-    const began = --timing.countdown[command.id] < 0 ? timing.begin(command.id) : 0;
-    this.counters[COUNTER.commandsProcessed]++;
-    session.newCommands++;
-    const { pushes, hotKeys } = this.server;
-    const { log } = pushes;
-    // Its request was counted with the reply QUEUED.
-    if (hotKeys.isActive) hotKeys.begin(0);
-    if (log.anyMonitor) feedMonitors(log, session, command, args);
+    const began = calls.beginCall(session, command, args, CALLER.exec);
     const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args, session.db);
     if (refusal !== null) {
       reply.error(refusal);
@@ -292,13 +281,12 @@ export class Transactions {
     } else if (command.session !== null) {
       runNestedSessionCommand(session, command, args, reply);
       // CLIENT TRACKING and CACHING affect the next commands.
-      pushes.reads.begin(session, session.tracks);
+      this.server.pushes.reads.begin(session, session.tracks);
     } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
       throw new Error(`${command.fullName} needs a shard that EXEC has not latched`);
     }
-    if (began !== 0) timing.end(command, args, began, session);
-    if (hotKeys.isActive) hotKeys.end(command, args, reply.pos - start);
-    countCall(this.server, command, reply, start, command.isScript && this.scripts!.isErrorCounted);
+    const isErrorCounted = command.isScript && this.scripts!.isErrorCounted;
+    calls.endCall(session, command, args, reply, start, began, CALLER.exec, isErrorCounted);
     return refusal === null;
   }
 

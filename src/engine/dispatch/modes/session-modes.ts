@@ -13,10 +13,11 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { BAD_ONCE, type Session } from '../../api/session/session.ts';
-import { BUSY, DONE, type Verdict } from '../../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import type { AtomicBatch } from '../atomic/atomic-batch.ts';
 import { flagsWithScript } from '../atomic/script-flags.ts';
+import type { Attempt } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, refuseByFlags } from '../gate.ts';
 import { routeError, SEVERAL_SHARDS } from '../shard-router.ts';
@@ -74,7 +75,14 @@ export class SessionModes {
   }
 
   /** Works like Transactions.run for a command with `usesKeys`. */
-  run(session: Session, command: Command, args: Args, reply: ReplyWriter, waits: boolean, priority: boolean): Verdict {
+  run(
+    session: Session,
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    gateBits: number,
+    attempt: Attempt,
+  ): ExecutionResult {
     const { atomicBatch, executor, ctx } = this;
     const shard = executor.router.route(command, args, session.db);
     if (shard < SEVERAL_SHARDS) {
@@ -84,7 +92,7 @@ export class SessionModes {
     atomicBatch.beginCollecting();
     for (let i = 0; i < ctx.heldCount; i++) atomicBatch.collectShard(ctx.held[i]);
     this.begin(session, command, args);
-    const outcome = this.latchCollected(reply, command.isWrite, waits, priority);
+    const outcome = this.latchCollected(reply, command.isWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
     const mark = reply.pos;
     ctx.session = session;
@@ -92,7 +100,7 @@ export class SessionModes {
       if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
         // SCAN chooses its shards by the number of keys, which has just changed.
         atomicBatch.releaseLatches();
-        return this.run(session, command, args, reply, waits, priority);
+        return this.run(session, command, args, reply, gateBits, attempt);
       }
       this.finish(reply, mark);
     }
@@ -111,16 +119,16 @@ export class SessionModes {
   }
 
   /** Works like AtomicBatch.latchCollected. It also returns BUSY while a large old value is copied. */
-  latchCollected(reply: ReplyWriter, writes: boolean, waits: boolean, priority: boolean): Verdict {
+  latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { atomicBatch, executor, once } = this;
     const snapshot = this.session.readView instanceof ClientSnapshot ? this.session.readView : null;
     // The record is a write, even if the request only reads.
-    if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, executor.gateBits))) {
-      if (priority) executor.latching.leavePriority();
+    if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, gateBits))) {
+      if (attempt.priority) executor.latching.leavePriority();
       return BUSY;
     }
     this.readViews.trimCopies();
-    const outcome = atomicBatch.latchCollected(reply, writes || once !== null, waits, priority);
+    const outcome = atomicBatch.latchCollected(reply, writes || once !== null, gateBits, attempt);
     if (outcome === DONE && atomicBatch.hasLocks && this.needsLockedKey()) return atomicBatch.waitForLocks();
     if (outcome !== DONE || snapshot === null || this.prepare(snapshot)) return outcome;
     atomicBatch.releaseLatches();

@@ -1,4 +1,4 @@
-/** The end of a command: it is counted, and CLIENT REPLY decides whether its reply is sent. */
+/** The reply of a client's command: CLIENT REPLY decides whether it is sent, and the reply ledger notes it. */
 
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';
@@ -6,9 +6,8 @@ import { BAD_ONCE, type ServerContext, type Session } from '../../api/session/se
 import { ANSWERED } from '../../api/session/verdict.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
-import type { Scripts } from '../atomic/scripts.ts';
 import { execRefused } from '../atomic/transactions.ts';
-import { countCall } from '../call-statistics.ts';
+import type { CallStatistics } from '../call-statistics.ts';
 import type { BatchEffects } from './batch-effects.ts';
 
 const MINUS = 45;
@@ -17,7 +16,7 @@ export interface CommandRepliesDeps {
   server: ServerContext;
   reply: ReplyWriter;
   batch: BatchEffects;
-  scripts: Scripts;
+  calls: CallStatistics;
 }
 
 /** Finishes and refuses commands. In all methods, `start` is where the reply begins in the reply buffer. */
@@ -25,28 +24,28 @@ export class CommandReplies {
   private readonly server: ServerContext;
   private readonly reply: ReplyWriter;
   private readonly batch: BatchEffects;
-  private readonly scripts: Scripts;
+  private readonly calls: CallStatistics;
 
   constructor(deps: CommandRepliesDeps) {
     this.server = deps.server;
     this.reply = deps.reply;
     this.batch = deps.batch;
-    this.scripts = deps.scripts;
+    this.calls = deps.calls;
   }
 
-  /** Counts a command that has run, and applies CLIENT REPLY to its reply. */
+  /** Works like `finish`, and also counts a command that has no duration on this thread. */
+  countAndFinish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
+    this.calls.countReply(command, this.reply, start);
+    return this.finish(session, command, start);
+  }
+
+  /** Applies CLIENT REPLY to the reply of a command that has run and is counted. */
   finish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
-    countCall(this.server, command, this.reply, start, command.isScript && this.scripts.isErrorCounted);
     if (session.onceNumber !== 0) session.useUpOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     const { replies } = this.batch;
     if (replies !== null && (command.usesData || command.spec.showsStream)) replies.add(session, start, this.reply.pos);
     return ANSWERED;
-  }
-
-  /** Counts a command of a pipeline batch that replied with an error. */
-  countFailure(command: CommandInfo, start: number): void {
-    countCall(this.server, command, this.reply, start, false);
   }
 
   /** Replies with an error to a command that does not run. */
@@ -61,8 +60,7 @@ export class CommandReplies {
     else if (session.multi !== null) session.multi.aborted = true;
     session.useUpOnce(command);
     if (command?.fullName === 'client|once') session.onceNumber = BAD_ONCE;
-    this.server.errorStats.count(this.reply.buf, start + 1, this.reply.pos);
-    if (command !== null) this.server.commandStats.rejected(command.id);
+    this.calls.countRejection(command, this.reply, start);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     return ANSWERED;
   }

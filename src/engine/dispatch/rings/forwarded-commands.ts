@@ -98,7 +98,7 @@ export class ForwardedCommands {
     const bytesStart = replyBytesStart(buf, start);
     if (bytesStart === end) reply.cut(1);
     else reply.rawOrCut(buf, bytesStart, end);
-    replies.finish(session, command, mark);
+    replies.countAndFinish(session, command, mark);
     replies.complete(session, mark);
   }
 

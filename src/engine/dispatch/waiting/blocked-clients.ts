@@ -31,7 +31,8 @@ import type { Operation } from '../../api/records/operation.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../../api/session/waiting.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
-import type { CommandTiming } from '../command-timing.ts';
+import type { CallStatistics } from '../call-statistics.ts';
+import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
 import { refuseByRights } from '../rights.ts';
@@ -52,7 +53,7 @@ const NEVER_MS = Number.POSITIVE_INFINITY;
 export interface BlockedAnswers {
   readonly executor: Executor;
   readonly reply: ReplyWriter;
-  readonly timing: CommandTiming;
+  readonly calls: CallStatistics;
   readonly replies: CommandReplies;
   /** Runs a command of a parked session as soon as its latches are free. */
   runAgain(session: Session, command: Command, args: Args): void;
@@ -437,7 +438,7 @@ export class BlockedClients implements WaitingClients {
     { shards, wrote, ranMs }: Pick<Served, 'shards' | 'wrote' | 'ranMs'>,
   ): void {
     const { session, command, args } = blocked;
-    const { executor, reply, timing, replies } = this.answers!;
+    const { executor, reply, calls, replies } = this.answers!;
     this.deadlines.remove(blocked);
     this.asking.delete(blocked);
     this.forget(blocked);
@@ -461,7 +462,7 @@ export class BlockedClients implements WaitingClients {
       if (!isAllocationFailure(error)) throw error;
       reply.cut(1);
     }
-    timing.endUnblocked(command, args, ranMs, session, reply.pos - start);
+    calls.endParkedCall(session, command, args, reply, start, ranMs, CALLER.unblocked);
     replies.finish(session, command, start);
     reply.resp = kept;
     replies.complete(session, start);

@@ -12,7 +12,7 @@ import type { Args } from '../../../resp/args.ts';
 import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { hasPayloadForm } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import type { Command } from '../../api/command.ts';
-import { BUSY, GATE, type Verdict } from '../../api/session/verdict.ts';
+import { BUSY, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
 import type { Executor } from '../executor.ts';
 
 /** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
@@ -34,7 +34,7 @@ export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, arg
  * Runs one step for a routed command. Returns BUSY, or GATE after the step: the command is tried again in the next
  * event loop iteration.
  */
-export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): Verdict {
+export function continueBuild(executor: Executor, build: PayloadBuild, priority: boolean): ExecutionResult {
   if (!executor.latching.acquireWaiting(priority)) return BUSY;
   try {
     build.step();

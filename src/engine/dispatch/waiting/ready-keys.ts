@@ -38,6 +38,7 @@ import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
+import { ATTEMPTS_BEFORE_PRIORITY } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 import { refuseRemotely } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
@@ -45,8 +46,6 @@ import { ROLE_CHANGED, WAITERS_PER_PIECE } from './blocked-clients.ts';
 
 /** Microseconds for which a thread tries to get the latch of another shard while it holds latches. */
 const TRY_MICROS = 20;
-/** `settle` requests priority after this number of failed attempts (rule "wait without latches"). */
-const ATTEMPTS_BEFORE_PRIORITY = 8;
 const FIRST_REPLY_BYTES = 4096;
 
 /** The type of key that a client waits for, by WAITER_KIND. */

@@ -1,12 +1,13 @@
 /** Runs the steps of a waiting command (CommandSpec.steps), each under the latch of one shard. */
+
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { INTEREST } from '../../../storage/shard/shared-memory.ts';
 import type { Budget } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import { CommandError } from '../../api/command-error.ts';
 import { NO_LATCH, type Steps } from '../../api/command-steps.ts';
-import { BUSY, DONE, GATE, type Verdict } from '../../api/session/verdict.ts';
+import { DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
+import { type Attempt, waitingAttempt } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 
 /** The steps of one command return to the event loop after this time. */
@@ -16,8 +17,6 @@ export const SLICE_MS = 1;
 export class StepRun {
   /** The result of the steps, once `advance` has returned DONE. */
   result: unknown;
-  /** The time of its earlier slices, which counts for the slow log and the statistics. */
-  spentMs = 0;
   private readonly executor: Executor;
   private readonly command: Command;
   private readonly args: Args;
@@ -38,13 +37,14 @@ export class StepRun {
    * Runs steps for one slice. Returns DONE, BUSY (this thread will be woken), or GATE: the command is tried again in
    * the next event loop iteration. Throws what a step has thrown before its first change.
    */
-  advance(db: number, priority: boolean, uptimeMs: () => number): Verdict {
+  advance(db: number, gateBits: number, first: Attempt, uptimeMs: () => number): ExecutionResult {
     const endMs = uptimeMs() + SLICE_MS;
     this.executor.ctx.db = db;
-    for (; !this.isDone; priority = false) {
+    const later = waitingAttempt(false, first.confirm);
+    for (let attempt = first; !this.isDone; attempt = later) {
       if (this.shard === NO_LATCH) this.next();
       else {
-        const outcome = this.latchedStep(db, priority);
+        const outcome = this.latchedStep(db, gateBits, attempt);
         if (outcome !== DONE) return outcome;
       }
       if (!this.isDone && uptimeMs() >= endMs) return GATE;
@@ -67,26 +67,22 @@ export class StepRun {
     else this.shard = step.value;
   }
 
-  private latchedStep(db: number, priority: boolean): Verdict {
-    const { executor, shard } = this;
-    const { ctx, latching } = executor;
-    ctx.held[0] = shard;
+  private latchedStep(db: number, gateBits: number, attempt: Attempt): ExecutionResult {
+    const { executor, command } = this;
+    const { ctx } = executor;
+    ctx.held[0] = this.shard;
     ctx.heldCount = 1;
-    if (this.command.isWrite && executor.journalLags()) {
-      if (priority) latching.leavePriority();
-      executor.awaitSinks();
-      return BUSY;
+    if (command.spec.sharesSteps) {
+      const shared = executor.acquireShared(gateBits, attempt);
+      if (shared === GATE || (shared === DONE && this.sharedStep(db))) return shared;
     }
-    if (this.command.spec.sharesSteps && executor.sharedReads.isAllowed && !priority && latching.shareIfFree()) {
-      if (!executor.checkState()) return GATE;
-      if (this.sharedStep(db)) return DONE;
-    }
-    if (!latching.acquireWaiting(priority)) return BUSY;
-    if (!executor.checkState()) return GATE;
-    const verdict = this.beginOperation(db);
-    if (verdict === DONE) this.runOperation();
-    latching.release();
-    return verdict;
+    const acquired = executor.acquire(command.isWrite, gateBits, attempt);
+    if (acquired !== DONE) return acquired;
+    const result = executor.beginExclusive(command, this.args, ctx.reply, db, true);
+    ctx.writes = command.isWrite;
+    if (result === DONE) this.runOperation();
+    executor.latching.release();
+    return result;
   }
 
   /** Runs a step under the shared latch, and releases it. Returns false if the step needs a latch of its own. */
@@ -105,17 +101,6 @@ export class StepRun {
       ctx.isLatchSought = null;
       latch.release();
     }
-  }
-
-  private beginOperation(db: number): Verdict {
-    const { executor, command, args } = this;
-    const { ctx } = executor;
-    const now = executor.enterShards();
-    if (executor.isAhead && executor.waitsForTime(command.isWrite, now)) return BUSY;
-    ctx.begin(args, ctx.reply, db, now, true);
-    ctx.writes = command.isWrite;
-    if ((ctx.listening & INTEREST.settling) !== 0) return GATE;
-    return (ctx.listening & INTEREST.locks) !== 0 && executor.locks.stopCommand(command, args) ? BUSY : DONE;
   }
 
   private runOperation(): void {

@@ -10,13 +10,13 @@ import type { LatchPriority } from '../../../../native-free-shm/sync/latch-prior
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
-import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import { exceptionError } from '../../api/errors.ts';
 import type { PrivateBlocks } from '../../api/large-values.ts';
 import type { Placement } from '../../api/session/placement.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
-import { BUSY, CONFIRM, DONE, GATE, REDIRECT, RETRY, RUN, type Verdict } from '../../api/session/verdict.ts';
+import { BUSY, CONFIRM, DONE, type ExecutionResult, GATE, REDIRECT, RETRY, RUN } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -24,8 +24,10 @@ import type { SlowLogClient } from '../../stats/slow-log.ts';
 import { flagsWithScript } from '../atomic/script-flags.ts';
 import type { Scripts } from '../atomic/scripts.ts';
 import { execRefused, type Transactions } from '../atomic/transactions.ts';
+import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../attempt.ts';
+import type { CallStatistics } from '../call-statistics.ts';
 import { NO_LATCH_WAIT } from '../command-latches.ts';
-import type { CommandTiming } from '../command-timing.ts';
+import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, refuseByFlags, refuseByState, whileSlotWaits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
@@ -40,8 +42,6 @@ import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payl
 import type { ReadyKeys } from './ready-keys.ts';
 import { SLICE_MS, StepRun } from './stepped-commands.ts';
 
-/** A command requests priority after this number of failed attempts. */
-const ATTEMPTS_BEFORE_PRIORITY = 8;
 /** Stands for the client of a forwarded command if it has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
 
@@ -63,6 +63,10 @@ interface WaitingCommand {
   /** True if the keys that it reads are tracked for client-side caching. */
   readonly tracks: boolean;
   attempts: number;
+  /** The time that its execution has taken so far, without the time it has waited. */
+  spentMs: number;
+  /** True if the gate has refused it after it had waited. */
+  isRefused: boolean;
   /** See CommandLatches.beginWait. */
   waitBeganMs: number;
   /** It waits for snapshot memory, and INFO counts it. */
@@ -86,7 +90,7 @@ export interface WaitingCommandsDeps {
   forwarded: ForwardedCommands;
   transactions: Transactions;
   scripts: Scripts;
-  timing: CommandTiming;
+  calls: CallStatistics;
   latchPriority: LatchPriority;
   readyKeys: ReadyKeys;
   dispatchAgain: (session: Session, args: Args) => void;
@@ -141,6 +145,8 @@ export class WaitingCommands {
       noTouch: session.noTouch,
       tracks,
       attempts: 0,
+      spentMs: 0,
+      isRefused: false,
       waitBeganMs: this.deps.executor.latching.beginWait(),
       throttled: false,
       privates: this.deps.executor.ctx.large.leave(),
@@ -174,6 +180,8 @@ export class WaitingCommands {
       noTouch: message.noTouch,
       tracks: message.tracks,
       attempts: 0,
+      spentMs: 0,
+      isRefused: false,
       waitBeganMs: NO_LATCH_WAIT,
       throttled: false,
       privates: null,
@@ -280,19 +288,21 @@ export class WaitingCommands {
   }
 
   /** Runs the command if `placement` lets it (rule "open slots are decided under the latch"). */
-  private runIfPlaced(item: WaitingCommand, bits: number, placement: Placement): Verdict {
-    const { executor } = this.deps;
+  private runIfPlaced(
+    item: WaitingCommand,
+    bits: number,
+    placement: Placement,
+  ): ExecutionResult | typeof REDIRECT | typeof RETRY {
     const { session, command, args } = item;
     const verdict = placement.resume(session!, command, args, bits);
     if (verdict === REDIRECT || verdict === RETRY) return verdict;
     if (verdict !== CONFIRM) return this.run(item, bits, verdict === BUSY);
-    let confirmed: Verdict = RUN;
-    executor.guard = () => {
+    let confirmed = RUN as ReturnType<Placement['confirm']>;
+    const confirm = (): boolean => {
       confirmed = placement.confirm(session!, command, args);
       return confirmed === RUN;
     };
-    const outcome = this.run(item, bits, false);
-    executor.guard = null;
+    const outcome = this.run(item, bits, false, confirm);
     return confirmed === RUN ? outcome : confirmed;
   }
 
@@ -300,15 +310,19 @@ export class WaitingCommands {
    * Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its
    * placement makes it wait.
    */
-  private run(item: WaitingCommand, bits: number, isHeld: boolean): Verdict {
-    const { executor, reply, facts, server, timing, transactions, latchPriority } = this.deps;
+  private run(
+    item: WaitingCommand,
+    bits: number,
+    isHeld: boolean,
+    confirm: Attempt['confirm'] = null,
+  ): ExecutionResult | typeof RETRY {
+    const { executor, reply, facts, server, calls, transactions, latchPriority } = this.deps;
     server.users.sync();
     const transaction = item.command.runsTransaction ? item.session!.multi : null;
     const flags =
       transaction === null
         ? flagsWithScript(server.scripting, item.command, item.args)
         : transaction.gateFlags(item.command);
-    executor.gateBits = bits & PROCESS_BITS;
     const state = isHeld ? whileSlotWaits(bits) : bits;
     const refusal =
       transaction === null
@@ -317,6 +331,7 @@ export class WaitingCommands {
     const mustPause = refusal === null && (isHeld || isPaused(flags, bits));
     this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
     if (refusal !== null) {
+      item.isRefused = true;
       executor.ctx.large.dropPrivates();
       reply.error(transaction === null ? refusal : execRefused(refusal));
       if (transaction !== null) item.session!.leave();
@@ -332,15 +347,14 @@ export class WaitingCommands {
     const isFree = this.prioritized === null || this.prioritized === item;
     const priority = ++item.attempts > ATTEMPTS_BEFORE_PRIORITY && isFree;
     if (priority) this.prioritized = item;
-    if (server.hotKeys.isActive) server.hotKeys.beginWaited(item.args);
-    const began = timing.beginWaited(item.command);
+    const began = calls.timing.beginAttempt(item.command);
+    const attempt = waitingAttempt(priority, confirm);
     const outcome =
       transaction === null
-        ? this.runAlone(item, priority)
-        : transactions.run(item.session!, item.command, true, priority);
-    if (outcome === DONE)
-      timing.endWaited(item.command, item.args, began - (item.steps?.spentMs ?? 0), this.clientOf(item));
-    else if (item.steps !== null) item.steps.spentMs += timing.now() - began;
+        ? this.runAlone(item, bits, attempt)
+        : transactions.run(item.session!, item.command, bits, attempt);
+    const ms = calls.timing.stop(began);
+    if (outcome === DONE || item.steps !== null || item.build !== null) item.spentMs += ms;
     if (priority && !latchPriority.requested()) this.prioritized = null;
     return outcome;
   }
@@ -356,42 +370,41 @@ export class WaitingCommands {
     return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args, db);
   }
 
-  private runAlone(item: WaitingCommand, priority: boolean): Verdict {
+  private runAlone(item: WaitingCommand, bits: number, attempt: Attempt): ExecutionResult | typeof RETRY {
     const { executor, scripts, reply } = this.deps;
     const { command, args, db } = item;
     executor.ctx.session = item.session;
-    if (command.isScript) return scripts.run(item.session!, command, args, reply, true, priority);
+    if (command.isScript) return scripts.run(item.session!, command, args, reply, bits, attempt);
     if (item.session?.hasMode && usesKeys(command))
-      return this.deps.transactions.modes.run(item.session, command, args, reply, true, priority);
+      return this.deps.transactions.modes.run(item.session, command, args, reply, bits, attempt);
     const shard = executor.router.route(command, args, db);
-    if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, priority);
-    if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, priority);
-    if (shard >= SEVERAL_SHARDS) return executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
+    if (shard >= SEVERAL_SHARDS && command.hasSteps) return this.runWithSteps(item, bits, attempt);
+    if (shard >= 0 && hasLongPayload(command, args)) return this.runWithBuild(item, bits, attempt);
+    if (shard >= SEVERAL_SHARDS) return executor.execute(command, args, reply, db, item.noTouch, bits, attempt);
     // A region may have been split while the command waited.
     if (executor.ctx.hasRegions) return RETRY;
     reply.error(routeError(shard));
     return DONE;
   }
 
-  private runWithBuild(item: WaitingCommand, priority: boolean): Verdict {
+  private runWithBuild(item: WaitingCommand, bits: number, { priority, confirm }: Attempt): ExecutionResult {
     const { executor, reply } = this.deps;
     item.build ??= beginBuild(executor, item.command, item.args);
-    executor.ctx.build = item.build;
+    const attempt = waitingAttempt(priority, confirm, item.build);
     const outcome = item.build.isDone
-      ? executor.executeWaiting(item.command, item.args, reply, item.db, item.noTouch, priority)
+      ? executor.execute(item.command, item.args, reply, item.db, item.noTouch, bits, attempt)
       : continueBuild(executor, item.build, priority);
-    executor.ctx.build = null;
     if (outcome === GATE) this.endSlice(item);
     return outcome;
   }
 
-  private runWithSteps(item: WaitingCommand, priority: boolean): Verdict {
+  private runWithSteps(item: WaitingCommand, bits: number, attempt: Attempt): ExecutionResult {
     const { executor, reply, server } = this.deps;
     const { command, args, db } = item;
-    let outcome: Verdict;
+    let outcome: ExecutionResult;
     try {
       item.steps ??= new StepRun(executor, command, args, reply);
-      outcome = item.steps.advance(db, priority, () => server.uptimeMs());
+      outcome = item.steps.advance(db, bits, attempt, () => server.uptimeMs());
     } catch (error) {
       reply.error(exceptionError(command.fullName, error));
       return DONE;
@@ -399,10 +412,8 @@ export class WaitingCommands {
     if (outcome === GATE) this.endSlice(item);
     if (outcome !== DONE) return outcome;
     executor.router.route(command, args, db);
-    executor.ctx.stepsResult = item.steps.result;
-    outcome = executor.executeWaiting(command, args, reply, db, item.noTouch, priority);
-    executor.ctx.stepsResult = undefined;
-    return outcome;
+    const last = waitingAttempt(attempt.priority, attempt.confirm, null, item.steps.result);
+    return executor.execute(command, args, reply, db, item.noTouch, bits, last);
   }
 
   private endSlice(item: WaitingCommand): void {
@@ -416,8 +427,8 @@ export class WaitingCommands {
     this.deps.counters[throttled ? COUNTER.throttledWrites : COUNTER.admittedWrites]++;
   }
 
-  private clientOf(item: WaitingCommand): SlowLogClient {
-    return item.session ?? this.deps.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
+  private forwardedClient(item: WaitingCommand): SlowLogClient {
+    return this.deps.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
   }
 
   private leavePriority(item: WaitingCommand): void {
@@ -426,15 +437,19 @@ export class WaitingCommands {
 
   /** Delivers the reply, which begins at `start` of the reply buffer. */
   private answer(item: WaitingCommand, start: number): void {
-    const { session, command, args, sender, request } = item;
-    const { replies, forwarded, server } = this.deps;
-    const { sizeLogs, hotKeys } = server;
-    const bytes = this.deps.reply.pos - start;
-    if (session !== null && session.blocked !== null) return session.peer?.waits();
-    if (session?.isDeferred) return;
-    if (hotKeys.isActive) hotKeys.end(command, args, bytes);
-    sizeLogs.recordReply(command, args, bytes, this.clientOf(item));
-    if (session === null) return forwarded.sendReply(sender, request, start);
+    const { session, command, args, spentMs, isRefused } = item;
+    const { reply, replies, forwarded, calls, scripts } = this.deps;
+    if (session === null) {
+      // The client's worker counts the reply.
+      if (!isRefused)
+        calls.timing.record(command, args, spentMs, true, this.forwardedClient(item), reply.pos - start, CALLER.client);
+      return forwarded.sendReply(item.sender, item.request, start);
+    }
+    if (session.blocked !== null) return session.peer?.waits();
+    if (session.isDeferred) return;
+    const isErrorCounted = command.isScript && scripts.isErrorCounted;
+    if (isRefused) calls.countRejection(command, reply, start);
+    else calls.endParkedCall(session, command, args, reply, start, spentMs, CALLER.client, isErrorCounted);
     replies.finish(session, command, start);
     // The rest of a spliced reply comes from other threads.
     if (session.spliced === null) replies.complete(session, start);

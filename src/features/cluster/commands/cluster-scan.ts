@@ -134,6 +134,7 @@ export const CLUSTERSCAN = commandFamily('cluster')(
   [{ flags: ['not_key'], begin: 1, find: { kind: 'range', last: 0, step: 1, limit: 0 } }],
   {
     acl: ['keyspace'],
+    needsWorker: true,
     summary: 'Iterates over the keys of the whole cluster, a few at a time.',
     complexity: 'O(1) for each call, O(N) for an iteration over N keys',
     arguments: [

@@ -5,7 +5,7 @@
  * released, or its keys have moved.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
-import { BUSY, CONFIRM, REDIRECT, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { type AdmissionResult, BUSY, CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
@@ -72,7 +72,7 @@ export class SlotGate {
   }
 
   /** Returns the verdict for a command that has just arrived, also one that MULTI will queue. */
-  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
+  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): AdmissionResult {
     this.follow(bits);
     if (isAsking(session) && session.multi === null && command?.fullName !== 'client|once') {
       const client = clusterClient(session);
@@ -90,7 +90,7 @@ export class SlotGate {
   }
 
   /** Returns the verdict according to the view. The command must have the right number of arguments. */
-  admit(session: Session, command: CommandInfo, args: Args): Verdict {
+  admit(session: Session, command: CommandInfo, args: Args): AdmissionResult {
     if (command.runsTransaction && session.multi?.aborted !== false) return RUN;
     const { keys } = this;
     keys.locate(session, command, args);
@@ -110,7 +110,7 @@ export class SlotGate {
   /**
    * Makes a script that declares no key wait while any slot is held: it may use any slot, and cannot wait once it runs.
    */
-  private admitKeyless(session: Session, command: CommandInfo): Verdict {
+  private admitKeyless(session: Session, command: CommandInfo): AdmissionResult {
     return this.view.held.size > 0 && runsScripts(session, command) ? BUSY : RUN;
   }
 
@@ -118,7 +118,7 @@ export class SlotGate {
    * Decides about shard channels. The source serves the channels of an open slot, and replicas serve those of their
    * master.
    */
-  private admitChannels(session: Session, slot: number): Verdict {
+  private admitChannels(session: Session, slot: number): AdmissionResult {
     const { owners } = this.view;
     if (!owners.layout.isUp && !session.server.settings.flag('cluster-allow-pubsubshard-when-down'))
       return this.refuse(SLOT_ERROR.down);
@@ -126,7 +126,7 @@ export class SlotGate {
     return isAsked || owners.isMine(slot) || owners.isReplicated(slot) ? RUN : this.refuseMoved(session, slot);
   }
 
-  private admitSlot(session: Session, command: CommandInfo, slot: number, flags: number): Verdict {
+  private admitSlot(session: Session, command: CommandInfo, slot: number, flags: number): AdmissionResult {
     const { owners, held } = this.view;
     const writes = (flags & FLAG.write) !== 0;
     if (!owners.layout.isUp) {
@@ -150,7 +150,7 @@ export class SlotGate {
    * Looks at the keys if their latch is free. So MULTI refuses a command when it is queued, and most ASK replies need
    * no waiting.
    */
-  private peek(session: Session, command: CommandInfo, args: Args): Verdict {
+  private peek(session: Session, command: CommandInfo, args: Args): AdmissionResult {
     const { ctx, latching } = this.executor;
     const latch = latching.latches[this.keys.shard];
     if (!latch.acquireSpin(SPIN_MICROS)) return CONFIRM;
@@ -165,7 +165,12 @@ export class SlotGate {
    * Returns the final verdict by looking at the keys. Call it after the verdict CONFIRM, under the latch of the slot's
    * shard.
    */
-  admitKeys(session: Session, command: CommandInfo, args: Args, nowMs: number): Verdict {
+  admitKeys(
+    session: Session,
+    command: CommandInfo,
+    args: Args,
+    nowMs: number,
+  ): Exclude<AdmissionResult, typeof CONFIRM> {
     const { slot, shard } = this.keys;
     const { hasPresent, hasMissing, hasLocked, hasSeveral } = this.keys.presence(session, command, args, nowMs);
     const target = this.view.owners.targets.get(slot);
@@ -179,11 +184,11 @@ export class SlotGate {
     return REDIRECT;
   }
 
-  private refuseMoved(session: Session, slot: number): Verdict {
+  private refuseMoved(session: Session, slot: number): typeof REDIRECT {
     return this.refuse(redirection('MOVED', slot, this.view.owners.ownerOf(slot)!, session));
   }
 
-  private refuse(error: string): Verdict {
+  private refuse(error: string): typeof REDIRECT {
     this.error = error;
     return REDIRECT;
   }

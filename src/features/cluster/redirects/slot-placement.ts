@@ -2,7 +2,7 @@
 
 import { type LocalSlots, Placement } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { REDIRECT, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { type AdmissionResult, type CONFIRM, REDIRECT, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
@@ -34,7 +34,7 @@ export class SlotPlacement extends Placement {
     engine.usePlacement(this);
   }
 
-  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
+  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): AdmissionResult {
     return this.withError(this.gate.arrive(session, command, args, bits));
   }
 
@@ -43,12 +43,12 @@ export class SlotPlacement extends Placement {
     if (client?.asking === ASKING.now && session.multi === null) client.asking = ASKING.next;
   }
 
-  resume(session: Session, command: CommandInfo, args: Args, bits: number): Verdict {
+  resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult {
     this.gate.follow(bits);
     return this.withError(this.gate.admit(session, command, args));
   }
 
-  override confirm(session: Session, command: CommandInfo, args: Args): Verdict {
+  override confirm(session: Session, command: CommandInfo, args: Args): Exclude<AdmissionResult, typeof CONFIRM> {
     const { gate, executor } = this;
     // A script that starts again has used the gate for its commands.
     gate.keys.locate(session, command, args);
@@ -57,7 +57,7 @@ export class SlotPlacement extends Placement {
     return this.withError(gate.admitKeys(session, command, args, executor.enterShards()));
   }
 
-  private withError(verdict: Verdict): Verdict {
+  private withError<Result extends AdmissionResult>(verdict: Result): Result {
     if (verdict === REDIRECT) this.error = this.gate.error;
     return verdict;
   }

@@ -2,8 +2,10 @@
  * Runs records on a worker, in short turns. As for the commands of a master, there is no gate and no key expires.
  * Unlike those, they go to this node's own replication stream.
  */
+
 import type { Command } from '../../../engine/api/command.ts';
-import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
+import { waitingAttempt } from '../../../engine/dispatch/attempt.ts';
 import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { nextIteration } from '../../../env/pauses.ts';
@@ -11,7 +13,7 @@ import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
-import { PROCESS_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MigrationError } from './migration-job.ts';
 
 const TURN_MS = 1;
@@ -91,27 +93,27 @@ export class RecordRunner {
   }
 
   /** Tries to run the record once. Returns an outcome of `Executor.execute`. */
-  private attempt(command: Command, args: Args, build: PayloadBuild | null): Verdict {
-    const { executor, access, durability } = this.worker;
+  private attempt(command: Command, args: Args, build: PayloadBuild | null): ExecutionResult {
+    const { access, durability } = this.worker;
     const { reply } = this;
-    const bits = (executor.gateBits = access.stateBits() & PROCESS_BITS);
+    const bits = access.stateBits();
     if ((bits & STATE.replica) !== 0) throw new MigrationError('A failover occurred during slot import');
     if (durability.diskBroken()) throw new MigrationError(durability.control.diskErrorText());
     if ((bits & this.waitBits) !== 0) return BUSY;
     this.route(command, args);
     reply.rewind(0);
-    const outcome = this.execute(command, args, build);
+    const outcome = this.execute(command, args, bits, build);
     if (reply.pos > 0 && reply.buf[0] === MINUS)
       throw new MigrationError(`${command.fullName} has failed: ${reply.buf.toString('latin1', 1, reply.pos - 2)}`);
     return outcome;
   }
 
-  private execute(command: Command, args: Args, build: PayloadBuild | null): Verdict {
+  private execute(command: Command, args: Args, bits: number, build: PayloadBuild | null): ExecutionResult {
     const { executor, pushes } = this.worker;
     executor.ctx.session = null;
     pushes.reads.beginForwarded(-1, -1, false);
     this.applier.beginTurn();
-    const outcome = this.applier.apply(command, args, 0, this.reply, false, build);
+    const outcome = this.applier.apply(command, args, 0, this.reply, bits, waitingAttempt(false, null, build));
     executor.ctx.large.dropPrivates();
     this.applier.endTurn();
     return outcome;

@@ -7,7 +7,7 @@
 
 import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Command } from '../../../engine/api/command.ts';
-import { DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { FROM_LOG, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
@@ -60,7 +60,7 @@ export class EntryApplier {
    * Builds the values of a log entry's long RESTOREs ahead, so that `apply` holds its latches only briefly. Returns
    * what RecordApplier.buildAhead does. Once it has been called, `endEntry` must follow.
    */
-  prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): Verdict {
+  prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
     if (entry.length <= LONG_PAYLOAD_BYTES) return DONE;
     for (const build of (this.builds ??= this.findBuilds(entry, shards)).values()) {
       const outcome = this.applier.buildAhead(build, priority, mayGoOn);
@@ -103,7 +103,7 @@ export class EntryApplier {
 
   /**
    * Applies the parts for `shards`. Returns false if a latch is busy: then nothing has happened, and the thread will be
-   * woken. `priority` means the same as in Executor.executeWaiting.
+   * woken. `priority` means the same as in an Attempt.
    */
   apply(entry: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
     const { executor } = this;

@@ -3,7 +3,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
 import { BUSY, GATE } from '../../../engine/api/session/verdict.ts';
-import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/record-applier.ts';
+import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/attempt.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';

@@ -3,9 +3,10 @@
 import { ERR } from '../../../engine/api/errors.ts';
 import { Placement, type StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { RETRY, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { type AdmissionResult, type DispatchResult, RETRY, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
+import { isWellFormed } from '../../../engine/dispatch/gate.ts';
 import type { Args } from '../../../resp/args.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MODE, type RaftWords } from '../raft-memory.ts';
@@ -13,7 +14,7 @@ import { redirectsByMoved } from '../raft-settings.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
 import { mayBeNewer, refuseNewerTransaction, refuseNewerWrite, takesNewerWrites } from './newer-writes.ts';
-import { HERE, isWellFormed, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
+import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
 const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free space on a majority of the members';
@@ -21,9 +22,9 @@ const NO_SPACE = 'NOSPACE The disks of the group are full. Delete keys, or free 
 /** Brings commands to the leader (src/features/raft/proxy). */
 export interface Relay {
   /** Sees each command first. Returns RUN, ANSWERED, PARKED or LATER; after ANSWERED the reply may come later. */
-  take(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict;
+  take(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult;
   /** Takes a command that the region gate has not admitted after the verdict RUN. */
-  retry(session: Session, command: CommandInfo, args: Args): Verdict;
+  retry(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult;
   openTunnel: Placement['openTunnel'];
 }
 
@@ -47,14 +48,14 @@ export class RaftPlacement extends Placement {
     engine.useLedger(this.ledger);
   }
 
-  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
+  arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult {
     const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
     // While the bit is clear, this node leads all shards, and `admit` is not called.
     const isAdmitted = verdict === RUN && (bits & STATE.asksPlacement) === 0 && command !== null;
     return isAdmitted ? this.admitByVersion(session, command, args) : verdict;
   }
 
-  override admit(session: Session, command: CommandInfo, args: Args, bits: number): Verdict {
+  override admit(session: Session, command: CommandInfo, args: Args, bits: number): typeof RUN | DispatchResult {
     const { ctx, dispatcher } = this.engine;
     // While the process starts, or a script of this thread runs, the usual gate refuses.
     if ((bits & (STATE.asksPlacement | STATE.loading)) !== STATE.asksPlacement || ctx.inScript) return RUN;
@@ -64,7 +65,7 @@ export class RaftPlacement extends Placement {
     return dispatcher.refuse(session, command, region === SEVERAL_REGIONS ? ERR.CROSS_REGION : NOT_LEADER);
   }
 
-  private admitByVersion(session: Session, command: CommandInfo, args: Args): Verdict {
+  private admitByVersion(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
     if (takesNewerWrites(this.raft) || !isWellFormed(session, command, args)) return RUN;
     const refusal = command.runsTransaction
       ? refuseNewerTransaction(this.raft, session.multi!)
@@ -72,7 +73,7 @@ export class RaftPlacement extends Placement {
     return refusal === null ? RUN : this.engine.dispatcher.refuse(session, command, refusal);
   }
 
-  resume(session: Session, command: CommandInfo, args: Args, bits: number): Verdict {
+  resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY {
     return (bits & STATE.asksPlacement) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
   }
 

@@ -7,13 +7,11 @@
  */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
-import { mayRun } from '../../../engine/api/session/permission.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { refuseToSubscriber } from '../../../engine/dispatch/gate.ts';
 import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
@@ -31,16 +29,6 @@ const CHANGING_FLAGS = FLAG.write | FLAG.may_replicate;
 /** Returns false if the transaction has only commands such as INFO and CONFIG. */
 function needsData({ multi, watched, onceNumber }: Session): boolean {
   return watched.length > 0 || onceNumber !== 0 || multi!.commands.some((command) => command.usesData);
-}
-
-/** Returns false if the dispatcher of this node will refuse the command, or queue it. */
-export function isWellFormed(session: Session, command: CommandInfo, args: Args): boolean {
-  const { multi, user } = session;
-  if (command.isContainer || !command.arityFits(args.count)) return false;
-  if (command.runsTransaction ? multi === null || multi.aborted : multi !== null) return false;
-  if (!session.authenticated && !session.server.users.isOpen) return false;
-  if (session.isSubscriber && refuseToSubscriber(session, command) !== null) return false;
-  return mayRun(user, command, args, session.db);
 }
 
 /** Finds the region of a command, and checks that this node can serve it there. */

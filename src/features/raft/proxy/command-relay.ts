@@ -8,16 +8,16 @@ import { withHandlers } from '../../../engine/api/command.ts';
 import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { ANSWERED, LATER, PARKED, RUN, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { ANSWERED, type DispatchResult, LATER, PARKED, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import { isPaused } from '../../../engine/dispatch/gate.ts';
+import { isPaused, isWellFormed } from '../../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { NOBODY } from '../core/raft-types.ts';
 import type { Relay } from '../data/raft-placement.ts';
-import { HERE, isWellFormed, type RegionGate } from '../data/region-gate.ts';
+import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, type RaftWords, READ_MODE, STATUS } from '../raft-memory.ts';
@@ -85,7 +85,7 @@ export class CommandRelay implements Relay {
     return this.clients.get(session) ?? new RelayedClient(this.worker, session, this.clients);
   }
 
-  take(session: Session, command: CommandInfo | null, args: Args, bits: number): Verdict {
+  take(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult {
     const { relayed, linkState } = raftClient(session);
     const isUsual = (bits & STATE.asksPlacement) === 0 && relayed === null && linkState !== LINK_STATE.refused;
     if (isUsual && command !== null && this.routes[command.id] < ROUTE.subscribe) return RUN;
@@ -104,7 +104,7 @@ export class CommandRelay implements Relay {
    * Takes a command that the gate has not admitted: the region has changed since `take`, or the command must not leave
    * this node.
    */
-  retry(session: Session, command: CommandInfo, args: Args): Verdict {
+  retry(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
     if (this.routes[command.id] === ROUTE.local) return this.refuse(session, command, ONLY_AT_LEADER);
     return this.clientOf(session).park(args, POLL_MS);
   }
@@ -123,7 +123,7 @@ export class CommandRelay implements Relay {
     command: CommandInfo | null,
     args: Args,
     bits: number,
-  ): Verdict {
+  ): typeof RUN | DispatchResult {
     const { reply, executor } = this.worker;
     if (raftClient(session).linkState === LINK_STATE.refused) return this.refuseLink(session);
     if (command === null && !client?.isBusy && args.equalsIgnoreCase(0, STEP)) {
@@ -171,7 +171,7 @@ export class CommandRelay implements Relay {
     command: CommandInfo,
     args: Args,
     isHere: boolean,
-  ): Verdict {
+  ): typeof RUN | DispatchResult {
     const route = this.routes[command.id];
     const watch = client?.requests.watch ?? 'none';
     const snapshot = client?.requests.snapshot ?? 'none';
@@ -191,12 +191,12 @@ export class CommandRelay implements Relay {
     session.endMulti();
     session.server.watches.end(session);
     reply.nullArray();
-    return dispatcher.replies.finish(session, command, start);
+    return dispatcher.replies.countAndFinish(session, command, start);
   }
 
   // ---- commands that run here
 
-  private runHere(session: Session, command: CommandInfo, route: number, args: Args): Verdict {
+  private runHere(session: Session, command: CommandInfo, route: number, args: Args): typeof RUN | DispatchResult {
     if (route === ROUTE.subscribe && raftClient(session).linkState === LINK_STATE.none)
       return this.subscribe(session, command, args);
     if (route === ROUTE.token) {
@@ -237,7 +237,7 @@ export class CommandRelay implements Relay {
    * Runs a subscribe command. After its reply the client must get every message, so the reply waits for the other
    * members.
    */
-  private subscribe(session: Session, command: CommandInfo, args: Args): Verdict {
+  private subscribe(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
     const { reply, dispatcher } = this.worker;
     const start = reply.pos;
     this.isSubscribing = true;
@@ -252,7 +252,7 @@ export class CommandRelay implements Relay {
 
   // ---- commands that cannot run here
 
-  private sendAway(session: Session, command: CommandInfo, args: Args, region: number): Verdict {
+  private sendAway(session: Session, command: CommandInfo, args: Args, region: number): typeof RUN | DispatchResult {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
     if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
@@ -308,7 +308,7 @@ export class CommandRelay implements Relay {
     return this.leaderId(region) !== NOBODY && isReachable(this.raft, this.leaderId(region));
   }
 
-  private awaitLeader(session: Session, command: CommandInfo, args: Args): Verdict {
+  private awaitLeader(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
     const client = this.clientOf(session);
     const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
@@ -326,7 +326,7 @@ export class CommandRelay implements Relay {
     return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
   }
 
-  private refuse(session: Session, command: CommandInfo, error: string): Verdict {
+  private refuse(session: Session, command: CommandInfo, error: string): typeof RUN | DispatchResult {
     const { dispatcher, reply } = this.worker;
     // Cluster clients must see these codes, not EXECABORT.
     const isBare = command.runsTransaction && /^(MOVED|CLUSTERDOWN|TRYAGAIN) /.test(error);
@@ -338,7 +338,7 @@ export class CommandRelay implements Relay {
    * Answers a link with NOTLEADER. A link is never passed on, so there are no chains or loops. Its node finds the
    * leader.
    */
-  private refuseLink(session: Session): Verdict {
+  private refuseLink(session: Session): typeof RUN | DispatchResult {
     raftClient(session).linkState = LINK_STATE.refused;
     this.worker.reply.error(notLeaderError(raftClient(session).linkNonce));
     return ANSWERED;

@@ -48,6 +48,8 @@ export class MasterClient {
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       executor,
+      hold: dispatcher.pipelineBatch.hold,
+      calls: dispatcher.calls,
       transactions: dispatcher.transactions,
       scripting,
       evictor,

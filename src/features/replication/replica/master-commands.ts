@@ -15,23 +15,19 @@ import { ERR } from '../../../engine/api/errors.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
-import { BUSY, DONE, type Verdict } from '../../../engine/api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
-import { countCall } from '../../../engine/dispatch/call-statistics.ts';
+import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
+import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
+import { fitsBatch } from '../../../engine/dispatch/gate.ts';
+import type { Hold } from '../../../engine/dispatch/hold.ts';
 import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
-import { feedMonitors } from '../../../engine/dispatch/monitor-feed.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import {
-  ANY_SHARD,
-  ATTEMPTS_BEFORE_PRIORITY,
-  FROM_SERVER,
-  RecordApplier,
-} from '../../../engine/dispatch/record-applier.ts';
+import { ANY_SHARD, FROM_SERVER, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { beginBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
-import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
@@ -42,8 +38,7 @@ import type { OwingClient } from '../../../storage/backlog/owed-bytes.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
-import { PROCESS_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
-import { MasterBatch } from './master-batch.ts';
+import { INTEREST, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
 
@@ -58,6 +53,8 @@ const LF = 10;
 const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
 /** Batches are larger than those of clients: one thread applies what all workers of the master have taken. */
 const BATCH_COMMANDS = 64;
+/** Commands with longer arguments run alone, because they keep the latches longer. */
+const MAX_BATCHED_BYTES = 4096;
 const QUEUE_BYTES = 64 * 1024;
 /** It stands for any argument of SELECT that is no possible database. */
 const MAX_DATABASE = 2 ** 31 - 1;
@@ -69,6 +66,8 @@ function writesDatabase(command: Command): boolean {
 
 export interface MasterCommandsDeps {
   readonly executor: Executor;
+  readonly hold: Hold;
+  readonly calls: CallStatistics;
   readonly transactions: Transactions;
   readonly scripting: ScriptRuntime;
   readonly evictor: Evictor;
@@ -94,13 +93,14 @@ export class MasterCommands implements OwingClient {
   private readonly deps: MasterCommandsDeps;
   private readonly applier: RecordApplier;
   private readonly pipeline: PipelineReader;
-  private readonly batch: MasterBatch;
   private readonly errors: MasterErrors;
   private readonly undo: MasterUndo;
   private readonly unwrapped = new Args();
   /** Frames of the open transaction. */
   private readonly queued = new ReplyWriter(QUEUE_BYTES);
   private attempts = 0;
+  /** The result of `beginCall` while a command waits for another attempt, else null. */
+  private callBegan: number | null = null;
   /** Where the next command begins. */
   private pos = 0;
   /** The end of the turn, as an uptime in ms. It is Infinity if the link is lost, and no further turn comes. */
@@ -128,7 +128,6 @@ export class MasterCommands implements OwingClient {
     );
     this.errors = new MasterErrors(deps.reply);
     this.undo = new MasterUndo(deps, this.errors);
-    this.batch = new MasterBatch(deps, this.pipeline, this.errors);
     // The master sends no SELECT where it continues.
     const db = Math.max(deps.log.database, 0);
     if (this.hasDatabase(db)) deps.session.db = db;
@@ -176,31 +175,31 @@ export class MasterCommands implements OwingClient {
   }
 
   private runInput(input: Buffer): number {
-    const { executor, evictor, session, log, stateBits } = this.deps;
+    const { evictor, session, log, stateBits, calls } = this.deps;
+    calls.timing.tick(session.server.uptimeMs());
     while (this.pos < input.length) {
-      const bits = (executor.gateBits = stateBits() & PROCESS_BITS);
+      const bits = stateBits();
       const isReplica = (bits & STATE.replica) !== 0 && log.link.state === LINK.connected;
       if (!isReplica || (bits & HOLDING_BITS) !== 0) return STOP.waiting;
       const next = this.pipeline.read(this.reader, input, this.pos, input.length, session.db);
       if (next < 0) return next === NEED_MORE ? STOP.input : STOP.malformed;
-      const outcome = this.runPipeline(input);
+      const outcome = this.runPipeline(input, bits);
       if (this.errors.hasStopped) return STOP.failed;
       if (outcome === BUSY) return STOP.waiting;
       evictor.ensureCapacity();
-      if (outcome !== DONE || session.server.uptimeMs() > this.endMs) return STOP.time;
+      if (outcome !== DONE || calls.timing.now() > this.endMs) return STOP.time;
     }
     return STOP.input;
   }
 
   /** Returns DONE, or BUSY or GATE of the first command that has not run. */
-  private runPipeline(input: Buffer): Verdict {
+  private runPipeline(input: Buffer, bits: number): ExecutionResult {
     const { reply, executor } = this.deps;
     const { commands, args, ends, count } = this.pipeline;
     for (let i = 0; i < count; ) {
       const mark = reply.mark();
-      const next = this.attempts === 0 && this.missingDb < 0 ? this.batch.run(i, input, this.pos) : i;
-      if (next > i) this.errors.checkReply(commands[next - 1]!, this.batch.lastReplyAt);
-      const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i]);
+      const next = this.callBegan === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
+      const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i], bits);
       reply.rewind(mark);
       if (this.errors.hasStopped) return DONE;
       if (outcome !== DONE) {
@@ -215,23 +214,51 @@ export class MasterCommands implements OwingClient {
     return DONE;
   }
 
+  /**
+   * Runs the commands from index `from` on as a pipeline batch, and appends their bytes to the replication stream
+   * before the release. Returns the index of the next command, or `from` if that command must run alone.
+   */
+  private runBatch(from: number, input: Buffer, bits: number): number {
+    const { executor, hold, calls, log, session } = this.deps;
+    const { pipeline, errors } = this;
+    const { commands, args, ends, count } = pipeline;
+    if (session.multi !== null || !calls.allowsBatches) return from;
+    let end = from;
+    while (end < count && fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES)) end++;
+    if (end === from) return from;
+    end = hold.collect(pipeline, from, end, false, true);
+    if (!hold.begin(session, args[from], false, true, bits)) return from;
+    let next = from;
+    // A blocked client must not be served before the command that serves it is in the stream.
+    if ((executor.ctx.listening & INTEREST.waiters) === 0) {
+      // The stream gets the master's bytes instead of records.
+      executor.ctx.records.follow(false);
+      next = hold.run(session, pipeline, from, end, Number.POSITIVE_INFINITY);
+      errors.checkReply(commands[next - 1]!, hold.lastReplyAt);
+      const applied = errors.hasStopped ? next - 1 : next;
+      if (applied > from) log.passOn(input, this.pos, ends[applied - 1], session.db);
+    }
+    hold.end(session, pipeline, from, next);
+    return next;
+  }
+
   /** Runs or queues one command, whose frame is input[pos, end). */
-  private runAlone(named: Command | null, sent: Args, input: Buffer, end: number): Verdict {
+  private runAlone(named: Command | null, sent: Args, input: Buffer, end: number, bits: number): ExecutionResult {
     const { executor, transactions, session, log } = this.deps;
     const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
     if (args !== sent && this.attempts === 0) log.markWrapped(1);
     const command = this.checked(args === sent ? named : executor.commands.lookupOwn(args), args);
     const { multi } = session;
-    if (multi === null && command?.isScript === true) return this.runScript(command, args, input, end);
-    if (multi !== null && command?.runsTransaction === true) return this.exec(command, args, input, end);
+    if (multi === null && command?.isScript === true) return this.runScript(command, args, input, end, bits);
+    if (multi !== null && command?.runsTransaction === true) return this.exec(command, args, input, end, bits);
     if (multi !== null || command?.fullName === 'multi') {
       this.queued.raw(input, this.pos, end);
-      if (multi === null) return this.call(command!, args);
+      if (multi === null) return this.call(command!, args, bits);
       if (command !== null) transactions.queue(session, multi, command, args, command.flagBits);
       return DONE;
     }
     log.owed.set(input, this.pos, end, this);
-    return this.settle(command === null ? DONE : this.call(command, args));
+    return this.settle(command === null ? DONE : this.call(command, args, bits));
   }
 
   /** Returns the command if it can run. Returns null for an empty or a skipped one, and after it has noted an error. */
@@ -268,16 +295,16 @@ export class MasterCommands implements OwingClient {
    * Runs a script, which masters before Redis 7 can send instead of its effects. It runs as a transaction, so a failure
    * leaves nothing behind.
    */
-  private runScript(command: Command, args: Args, input: Buffer, end: number): Verdict {
+  private runScript(command: Command, args: Args, input: Buffer, end: number, bits: number): ExecutionResult {
     const { executor, transactions, session } = this.deps;
     session.multi = newTransaction();
     transactions.queue(session, session.multi, command, args, command.flagBits);
-    const outcome = this.exec(executor.commands.lookupOwn(EXEC)!, EXEC, input, end);
+    const outcome = this.exec(executor.commands.lookupOwn(EXEC)!, EXEC, input, end, bits);
     session.endMulti();
     return outcome;
   }
 
-  private exec(command: Command, args: Args, input: Buffer, end: number): Verdict {
+  private exec(command: Command, args: Args, input: Buffer, end: number, bits: number): ExecutionResult {
     const { session, log, reply } = this.deps;
     const { queued } = this;
     const commands = session.multi!.commands.slice();
@@ -285,7 +312,7 @@ export class MasterCommands implements OwingClient {
     const mark = reply.pos;
     queued.raw(input, this.pos, end);
     log.owed.set(queued.buf, 0, queued.pos, this);
-    const outcome = this.settle(this.call(command, args));
+    const outcome = this.settle(this.call(command, args, bits));
     queued.rewind(outcome === DONE ? 0 : before);
     if (outcome !== DONE || this.errors.hasStopped) return outcome;
     let at = reply.buf.indexOf(LF, mark) + 1;
@@ -295,7 +322,7 @@ export class MasterCommands implements OwingClient {
   }
 
   /** Puts a finished command into the stream if it took no latch, and so is not there yet. Returns `outcome`. */
-  private settle(outcome: Verdict): Verdict {
+  private settle(outcome: ExecutionResult): ExecutionResult {
     const { log } = this.deps;
     if (outcome === DONE) log.putOwed();
     else log.owed.clear();
@@ -306,28 +333,31 @@ export class MasterCommands implements OwingClient {
     return this.attempts > ATTEMPTS_BEFORE_PRIORITY;
   }
 
-  private call(command: Command, args: Args): Verdict {
-    const { executor, session, reply } = this.deps;
-    const { server } = session;
+  private call(command: Command, args: Args, bits: number): ExecutionResult {
+    const { session, reply, calls } = this.deps;
     const mark = (this.replyAt = reply.pos);
+    const began = this.callBegan === null ? this.beginCall(command, args) : calls.resumeCall(this.callBegan);
     this.running = command;
-    const outcome = this.execute(command, args, this.wantsPriority);
+    const outcome = this.execute(command, args, bits, waitingAttempt(this.wantsPriority));
     this.running = null;
+    this.callBegan = outcome === DONE ? null : began;
     if (outcome !== DONE) return outcome;
-    session.lastCommand = command.id;
-    session.newCommands++;
-    // The pings of an idle master must not wake its replica from idle mode (src/server/threads/idle-mode.ts).
-    if (command.fullName !== 'ping') executor.ctx.counters[COUNTER.commandsProcessed]++;
-    countCall(server, command, reply, mark, false);
-    if (server.pushes.log.anyMonitor) feedMonitors(server.pushes.log, session, command, args);
+    calls.endCall(session, command, args, reply, mark, began);
     this.errors.checkReply(command, mark);
     return DONE;
   }
 
-  private execute(command: Command, args: Args, priority: boolean): Verdict {
+  private beginCall(command: Command, args: Args): number {
+    const { session, calls } = this.deps;
+    // The pings of an idle master must not wake its replica from idle mode (src/server/threads/idle-mode.ts).
+    if (command.fullName === 'ping') return calls.beginBackgroundCall(session, command, args);
+    return calls.beginCall(session, command, args);
+  }
+
+  private execute(command: Command, args: Args, bits: number, attempt: Attempt): ExecutionResult {
     const { transactions, session, reply } = this.deps;
     if (session.multi !== null)
-      return transactions.run(session, command, true, priority, this.errors.areIgnored ? null : this.undo);
+      return transactions.run(session, command, bits, attempt, this.errors.areIgnored ? null : this.undo);
     if (command.fullName === 'replconf') {
       if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.deps.askedForAck();
     } else if (command.session !== null) {
@@ -335,14 +365,15 @@ export class MasterCommands implements OwingClient {
     } else {
       const error = this.applier.route(command, args, session.db, ANY_SHARD);
       if (error !== null) reply.error(error);
-      else if (hasLongPayload(command, args) && Number.isFinite(this.endMs)) return this.runWithBuild(command, args);
-      else return this.applier.apply(command, args, session.db, reply, priority);
+      else if (hasLongPayload(command, args) && Number.isFinite(this.endMs))
+        return this.runWithBuild(command, args, bits);
+      else return this.applier.apply(command, args, session.db, reply, bits, attempt);
     }
     return DONE;
   }
 
   /** Runs a command with a long payload. Returns GATE if the turn is over, and the value is not complete yet. */
-  private runWithBuild(command: Command, args: Args): Verdict {
+  private runWithBuild(command: Command, args: Args, bits: number): ExecutionResult {
     const { executor, session, reply } = this.deps;
     const build = (this.build ??= beginBuild(executor, command, args.copyOwned()));
     const built = this.applier.buildAhead(build, this.wantsPriority, () => {
@@ -350,7 +381,8 @@ export class MasterCommands implements OwingClient {
       return session.server.uptimeMs() <= this.endMs;
     });
     if (built !== DONE) return built;
-    const outcome = this.applier.apply(command, args, session.db, reply, this.wantsPriority, build);
+    const attempt = waitingAttempt(this.wantsPriority, null, build);
+    const outcome = this.applier.apply(command, args, session.db, reply, bits, attempt);
     if (outcome === DONE) this.endBuild();
     return outcome;
   }

@@ -7,6 +7,7 @@
 import { dirname } from 'node:path';
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
+import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import {
@@ -19,7 +20,6 @@ import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { BadRecordError } from '../../../storage/files/damage.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
-import { PROCESS_BITS } from '../../../storage/shard/shared-memory.ts';
 
 /** Applies the journal records of one shard, and throws BadRecordError for one that fails. */
 export class JournalRecords {
@@ -48,8 +48,8 @@ export class JournalRecords {
     let error = applier.route(command, args, db, this.shard);
     let cause: HalfAppliedError | undefined;
     try {
-      executor.gateBits = this.access.stateBits() & PROCESS_BITS;
-      if (error === null && applier.apply(command!, args, db, reply) !== DONE) return false;
+      const bits = this.access.stateBits();
+      if (error === null && applier.apply(command!, args, db, reply, bits, FIRST_ATTEMPT) !== DONE) return false;
       error ??= takeReplyError(reply);
     } catch (thrown) {
       if (!(thrown instanceof HalfAppliedError)) throw thrown;

@@ -11,6 +11,8 @@ import { type ServerContext, Session } from '../../../engine/api/session/session
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import { AtomicBatch } from '../../../engine/dispatch/atomic/atomic-batch.ts';
 import { Scripts } from '../../../engine/dispatch/atomic/scripts.ts';
+import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
+import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import type { GateFacts } from '../../../engine/dispatch/gate.ts';
 import { CompiledEngine, type EngineDeps } from '../../../engine/scripting/compiled-engine.ts';
@@ -39,7 +41,7 @@ export interface RecordedScriptsDeps {
   /** An executor that does not journal, and whose clock is at 0. */
   executor: Executor;
   engineParts: Omit<EngineDeps, 'host'>;
-  timing: ConstructorParameters<typeof Scripts>[0]['timing'];
+  calls: CallStatistics;
   /** Returns the Unix time in ms. */
   nowMs: () => number;
 }
@@ -52,7 +54,7 @@ export class RecordedScripts implements ScriptHost {
   private readonly session: Session;
   private readonly nowMs: () => number;
 
-  constructor({ server, executor, engineParts, timing, nowMs }: RecordedScriptsDeps) {
+  constructor({ server, executor, engineParts, calls, nowMs }: RecordedScriptsDeps) {
     const runtime = new ScriptRuntime(
       server.scripting.store,
       () => new CompiledEngine({ ...engineParts, hasFixedRandom: true, host: this }),
@@ -62,7 +64,7 @@ export class RecordedScripts implements ScriptHost {
     const counters = executor.ctx.counters;
     const atomicBatch = (this.atomicBatch = new AtomicBatch(executor));
     this.executor = executor;
-    this.scripts = new Scripts({ server: own, executor, atomicBatch, runtime, facts: OPEN_GATE, counters, timing });
+    this.scripts = new Scripts({ server: own, executor, atomicBatch, runtime, facts: OPEN_GATE, counters, calls });
     this.session = new Session(own, 0);
     this.session.user = server.users.server;
     this.session.authenticated = true;
@@ -70,11 +72,11 @@ export class RecordedScripts implements ScriptHost {
   }
 
   /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; then it must be called again. */
-  run(command: Command, args: Args, db: number, reply: ReplyWriter): boolean {
+  run(command: Command, args: Args, db: number, reply: ReplyWriter, gateBits: number): boolean {
     const { atomicBatch, session, executor } = this;
     atomicBatch.beginCollecting();
     for (let shard = 0; shard < executor.latching.latches.length; shard++) atomicBatch.collectShard(shard);
-    if (atomicBatch.latchCollected(reply, true, false, false) !== DONE) return false;
+    if (atomicBatch.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
     session.db = db;
     const mark = reply.mark();
     this.scripts.runInside(session, command, args, reply);

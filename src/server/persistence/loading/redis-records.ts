@@ -12,6 +12,7 @@
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import type { Command, CommandTable } from '../../../engine/api/command.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
+import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { REDACTED, withoutArguments } from '../../../engine/stats/user-data.ts';
@@ -27,7 +28,7 @@ import { replaySteps } from '../../../storage/files/replay.ts';
 import { writesForeignValues } from '../../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { ADVICE_FOR_NEWER_FILES, ADVICE_TO_SKIP } from '../../../storage/keyspace/rdb/rdb-unknown.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
-import { PROCESS_BITS, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { RecordsLoaded, RecordsRequest } from '../../threads/thread-messages.ts';
 import type { RecordedScripts } from './recorded-scripts.ts';
 import type { UnknownTypes } from './unknown-types.ts';
@@ -116,7 +117,7 @@ class RecordLoad {
 
   /** Runs one record. Returns false if a latch is busy, in which case it must be called again. */
   apply(db: number, args: Args, offset: number): boolean {
-    const { commands, executor, access } = this.deps;
+    const { commands, access } = this.deps;
     const { reply } = this;
     if (this.deps.unknownTypes.skipsRecord(commands.lookup(args) ?? commands.lookupForeign(args), args, db))
       return true;
@@ -126,7 +127,6 @@ class RecordLoad {
       const { message, advice } = tooFewDatabases(db, databases);
       throw new UnknownDataError(this.path, offset, message, advice);
     }
-    executor.gateBits = access.stateBits() & PROCESS_BITS;
     if (!this.run(command, args, db, offset)) return false;
     if (reply.pos > 0 && reply.buf[0] === MINUS)
       this.fail(offset, args.text(0), reply.buf.toString('latin1', 1, reply.pos).trimEnd(), command.isScript);
@@ -139,7 +139,7 @@ class RecordLoad {
     const { executor, access, nowMs } = this.deps;
     const { reply } = this;
     executor.clockMs = 0;
-    if (command.isScript) return this.ownScripts().run(command, args, db, reply);
+    if (command.isScript) return this.ownScripts().run(command, args, db, reply, access.stateBits());
     if (command.run === null) {
       if (SCRIPT_RECORDS.has(command.fullName)) this.ownScripts().runForSession(command, args, reply);
       else if (!IDLE_RECORDS.has(command.fullName)) this.leftOut.add(command.fullName);
@@ -149,7 +149,7 @@ class RecordLoad {
     if (error !== null) throw new UnknownDataError(this.path, offset, error, ADVICE_FOR_OWN_ERRORS);
     const relative = countsFromNow(command.fullName, args);
     if (relative) executor.clockMs = nowMs();
-    if (this.applier.apply(command, args, db, reply) !== DONE) return false;
+    if (this.applier.apply(command, args, db, reply, access.stateBits(), FIRST_ATTEMPT) !== DONE) return false;
     if (relative) for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
     return true;
   }

@@ -12,13 +12,14 @@ import { Arena, type ArenaMemory } from '../../../../native-free-shm/memory/aren
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { CONTROL } from '../../../../src/embedded/attach/link-memory.ts';
-import { LocalReads, runsLocally } from '../../../../src/embedded/attach/local-reads.ts';
+import { LocalReads } from '../../../../src/embedded/attach/local-reads.ts';
 import { ReadReporter } from '../../../../src/embedded/attach/read-reports.ts';
 import { replyValue } from '../../../../src/embedded/db/reply-values.ts';
 import { Request } from '../../../../src/embedded/db/request.ts';
 import { runDirectly } from '../../../../src/embedded/direct-commands.ts';
 import { startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
+import { fitsAttachedRead } from '../../../../src/engine/dispatch/gate.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
@@ -77,7 +78,7 @@ test('no local read changes a byte of the server, and each gives the reply of th
   await server.clock.freeze();
   const choice = new SeededChoice(seedOf('LOCAL_READ_SEED'));
   const generator = new CommandGenerator(choice, { values: [''], libraries: '', scriptSha: '' });
-  const commands = COMMANDS.byId.filter(runsLocally);
+  const commands = COMMANDS.byId.filter(fitsAttachedRead);
   const answered = new Set<string>();
   for (let round = 0; round < ROUNDS; round++) {
     for (const type of TYPES)

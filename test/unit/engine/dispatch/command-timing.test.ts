@@ -1,5 +1,7 @@
 /** Tests which commands are timed and how the times are used. The clock advances only when a test advances it. */
+
 import { describe, expect, it } from 'vitest';
+import { CALLER } from '../../../../src/engine/dispatch/command-timing.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { InProcess } from '../../commands/in-process.ts';
@@ -70,7 +72,15 @@ describe('timing of commands', () => {
   it('records a separate latency event for serving blocked clients', () => {
     const { server } = steppingServer(0.003, { 'latency-monitor-threshold': '15' });
     const serve = (ms: number): void =>
-      server.timing.endUnblocked(COMMANDS.byName('blpop')!, Args.of('BLPOP', 'k', '0'), ms, { addr: '', name: '' }, 0);
+      server.timing.record(
+        COMMANDS.byName('blpop')!,
+        Args.of('BLPOP', 'k', '0'),
+        ms,
+        true,
+        server.session,
+        0,
+        CALLER.unblocked,
+      );
     serve(14);
     expect(server.run('LATENCY', 'LATEST')).toBe('*0\r\n');
     serve(20);

@@ -1,7 +1,9 @@
 /** Tests EXEC with busy latches, and atomic batches of commands as scripts use them. */
+
 import { expect, test } from 'vitest';
 import { DONE, NEEDS_LATCHES } from '../../../../src/engine/api/session/verdict.ts';
 import { AtomicBatch } from '../../../../src/engine/dispatch/atomic/atomic-batch.ts';
+import { FIRST_ATTEMPT } from '../../../../src/engine/dispatch/attempt.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SHARD, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
@@ -104,7 +106,7 @@ test('a running batch can take more latches if they are free and their shards ar
   executor.clockMs = rig.nowMs;
   atomicBatch.beginCollecting();
   atomicBatch.collectShard(0);
-  expect(atomicBatch.latchCollected(reply, true, false, false)).toBe(DONE);
+  expect(atomicBatch.latchCollected(reply, true, 0, FIRST_ATTEMPT)).toBe(DONE);
   expect([run(0), run(1)]).toEqual([DONE, NEEDS_LATCHES]);
   rig.outside.latches[2].tryAcquire();
   expect(atomicBatch.tryLatchMore(Int32Array.of(1, 2), 2)).toBe(false);

@@ -11,14 +11,16 @@ describe('command statistics', () => {
   it('sums the counts of all threads, and restarts from zero after a reset', () => {
     const memory = createCommandStats(3, 2);
     const [a, b] = [new CommandStats(memory, 0), new CommandStats(memory, 1)];
-    a.called(1, 10, false);
-    a.called(1, 0, true);
-    b.called(1, 30, false);
+    a.called(1, false);
+    a.timed(1, 10, true);
+    a.called(1, true);
+    b.called(1, false);
+    b.timed(1, 30, true);
     b.rejected(2);
     expect(a.stats(1)).toEqual({ calls: 3, micros: 60, rejected: 0, failed: 1 });
     expect(a.stats(2)).toEqual({ calls: 0, micros: 0, rejected: 1, failed: 0 });
     a.reset();
-    a.called(1, 0, false);
+    a.called(1, false);
     expect(b.stats(1)).toEqual({ calls: 1, micros: 0, rejected: 0, failed: 0 });
     expect(b.stats(2)).toEqual({ calls: 0, micros: 0, rejected: 0, failed: 0 });
     expect(() => new CommandStats(memory, 2)).toThrow('thread 2');

@@ -142,7 +142,6 @@ class World {
     };
     this.session = new Session(
       {
-        sizeLogs: { recordReply() {} },
         hotKeys: { isActive: false },
         users: { isOpen: true, default: {} },
         settings: { needsRefresh: false },

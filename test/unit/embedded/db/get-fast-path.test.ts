@@ -1,12 +1,12 @@
 /**
- * The short way of `server.db` is taken when nobody else has to hear of a command, and left as soon as somebody has to.
+ * Synchronous calls of `server.db` reach all observers, and GET takes its fast path only when there is none.
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
-import { QuietCommands } from '../../../../src/embedded/db/quiet-commands.ts';
+import { GetFastPath } from '../../../../src/embedded/db/get-fast-path.ts';
 import { createServer, startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
 import { Args } from '../../../../src/resp/args.ts';
@@ -17,19 +17,13 @@ import { waitUntil } from '../../../support/wait-until.ts';
 const CALLS = 100;
 const KEYS = Array.from({ length: CALLS }, (_, i) => `key${i}`);
 
-/** Starts a server whose RPUSH has begun to take the short way. */
+/** Starts a server whose RPUSH is past its first calls, which are all timed. */
 async function start(options: ServerOptions = {}) {
   const server = await startInThisThread(options);
   onTestFinished(() => server.close());
   const { db } = server;
-  const dispatch = vi.spyOn(server['running'].dispatcher, 'dispatch');
-  await waitUntil('most calls take the short way', () => {
-    dispatch.mockClear();
-    for (let i = 0; i < CALLS; i++) db.rpush('warm', i);
-    db.del('warm');
-    return dispatch.mock.calls.length < CALLS / 2;
-  });
-  dispatch.mockRestore();
+  for (let i = 0; i < CALLS; i++) db.rpush('warm', i);
+  db.del('warm');
   const pushAll = (): unknown[] =>
     KEYS.map((key) => {
       try {
@@ -56,7 +50,7 @@ test('its calls and errors are counted', async () => {
 
 /** Calls GET until it is answered without its handler, and then gives the results of `CALLS` calls. */
 async function getOften(db: Db, key: string): Promise<unknown[]> {
-  const quiet = vi.spyOn(QuietCommands.prototype, 'get');
+  const quiet = vi.spyOn(GetFastPath.prototype, 'get');
   await waitUntil('GET goes the short way', () => {
     for (let i = 0; i < CALLS; i++) db.get('warm');
     return quiet.mock.results.at(-1)?.value === null;
