@@ -99,8 +99,9 @@ export class ProgramClock implements ServerClock {
   }
 
   private publish(passes: boolean): void {
-    const wallMs = Math.max(this.frozenMs ?? this.baseMs + this.offsetMs, 0);
-    this.shared.write(wallMs, this.frozenMs !== null || this.fakeMs !== null, passes);
+    const realMs = realNow();
+    const wallMs = Math.max(this.frozenMs ?? (this.fakeMs ?? realMs) + this.offsetMs, 0);
+    this.shared.write(wallMs, this.frozenMs !== null || this.fakeMs !== null, passes, realMs);
     this.server.onChange();
   }
 

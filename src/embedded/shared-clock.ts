@@ -71,14 +71,18 @@ export class SharedClock implements Clock {
     return (this.words = words);
   }
 
-  /** Sets the date to the Unix time `wallMs`. If `passes`, a step forward also counts as time that has passed. */
-  write(wallMs: number, isFrozen: boolean, passes: boolean): void {
+  /**
+   * Sets the date to the Unix time `wallMs`. If `passes`, a step forward also counts as time that has passed. `realMs`
+   * is the system time from which the caller has computed `wallMs`: a second reading could shorten the step.
+   */
+  write(wallMs: number, isFrozen: boolean, passes: boolean, realMs = realNow()): void {
     const { shared } = this;
-    const stepMs = passes ? Math.max(wallMs - wallOf(shared), 0) : 0;
+    const beforeMs = shared[WALL] + (shared[IS_FROZEN] === 1 ? 0 : realMs);
+    const stepMs = passes ? Math.max(wallMs - beforeMs, 0) : 0;
     const monotonicMs = monotonicOf(shared) + stepMs;
     beginChange(this.version, 0);
     shared[IS_FROZEN] = isFrozen ? 1 : 0;
-    shared[WALL] = isFrozen ? wallMs : wallMs - realNow();
+    shared[WALL] = isFrozen ? wallMs : wallMs - realMs;
     shared[MONOTONIC] = isFrozen ? monotonicMs : monotonicMs - realMonotonic();
     shared[SKIPPED] += stepMs;
     endChange(this.version, 0);

@@ -73,3 +73,21 @@ test('advancing the clock fires only the timers that are due, earliest first', a
   expect(host.nowMicros() - micros).toBeGreaterThanOrEqual(60_000_000);
   host.end(null);
 });
+
+test('advancing the clock loses no time when the system clock ticks meanwhile', async () => {
+  const { host } = setUp();
+  const clock = new ProgramClock(host.clock, {
+    beforeChange: async () => {},
+    onChange() {},
+    afterChange: async () => {},
+  });
+  const write = host.clock.write.bind(host.clock);
+  host.clock.write = (...args) => {
+    for (const until = Date.now() + 5; Date.now() < until; );
+    write(...args);
+  };
+  await clock.advance(60_000);
+  const realMs = Date.now();
+  expect(clock.now() - realMs).toBeGreaterThanOrEqual(60_000);
+  host.end(null);
+});
