@@ -1,7 +1,5 @@
-/** Data that is removed or replaced under a running server makes its disk count as failed. */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -24,7 +22,8 @@ const remove = (path: string): void => rmSync(path, { recursive: true, maxRetrie
 /** Puts a copy in the place of `path`, as the restore of a backup does. */
 function replace(path: string): void {
   const spare = newDirectory();
-  execFileSync('cp', ['-a', path, join(spare, 'copy')]);
+  // The server may rename a temporary file during the copy.
+  cpSync(path, join(spare, 'copy'), { recursive: true, filter: (file) => !basename(file).startsWith('temp-') });
   renameSync(path, join(spare, 'old'));
   renameSync(join(spare, 'copy'), path);
 }
