@@ -1,4 +1,6 @@
 /** The references of commands and settings as Markdown, made from the tables that the server itself uses. */
+
+import { marksOf } from '../../build/generate/settings-doc.ts';
 import type { Setting } from '../../src/config/setting.ts';
 import { SETTING_THEMES } from '../../src/config/settings-table.ts';
 import { fromByteString } from '../../src/config/settings-words.ts';
@@ -7,7 +9,6 @@ import type { Command } from '../../src/engine/api/command.ts';
 import type { CommandDocArgument, CommandGroup } from '../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../src/features/list.ts';
 import { type Argument, syntaxOf } from '../../src/tools/cli/command-syntax.ts';
-import { marksOf } from '../../src/tools/settings-doc.ts';
 import { anchorOf } from './links.ts';
 
 /** No title is also the name of a command, which would have the same anchor. */

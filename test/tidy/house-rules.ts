@@ -16,7 +16,7 @@ const MAX_LINES = 700;
 const MAX_COLUMNS = 120;
 const MAX_FILES = 30;
 const PRODUCT = /^(src|native-free-shm|workers)\//;
-/** A program writes these files. */
+/** `npm run generate` writes these files. */
 const GENERATED = /^src\/embedded\/(db\/db-commands|server-settings)\.ts$/;
 
 /** Returns the paths that match a pattern, with `/`, and without those of installed packages. */
@@ -111,7 +111,7 @@ export function misshapen(source: Source): string[] {
   const complaints: string[] = [];
   const name = basename(source.path);
   const lines = source.text.split('\n').length;
-  if (lines > MAX_LINES) complaints.push(`${source.path}: ${lines} lines`);
+  if (lines > MAX_LINES && !GENERATED.test(source.path)) complaints.push(`${source.path}: ${lines} lines`);
   if (/\b(TO[D]O|FIX[M]E)\b/.test(source.text)) complaints.push(`${source.path}: unfinished work`);
   if (/^(utils?|helpers?|common|misc|index)\.|[-.]utils?\./.test(name)) complaints.push(`${source.path}: says nothing`);
   if (!/^[a-z0-9-]+(\.test|\.bench|\.d)?\.tsx?$/.test(name)) complaints.push(`${source.path}: not kebab-case`);

@@ -55,7 +55,6 @@ export const LAYERS = [
   'src/tools/tune',
   'src/tools/check',
   'src/tools/migrate',
-  'src/tools/settings-doc.ts',
   'workers',
   'src/main.ts',
 ];

@@ -1,6 +1,6 @@
 /**
  * Derives the parameters of a method from the description of a command's arguments. Both the methods (method-words.ts)
- * and their types (command-types.ts) follow the result.
+ * and their types (build/generate/command-types.ts) follow the result.
  *
  *   ZADD key [NX|XX] [CH] score member [score member …]   ►   zadd(key, data, { nx, xx, ch })
  *

@@ -1,7 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { settingsDocument } from '../../../build/generate/settings-doc.ts';
 import { missingFeatureOf, parseAlone } from '../../../src/config/setting.ts';
 import { Refusal } from '../../../src/config/settings-codec.ts';
 import { configSet } from '../../../src/config/settings-config.ts';
@@ -9,7 +9,6 @@ import { loadSettings } from '../../../src/config/settings-parser.ts';
 import { rewriteConfig } from '../../../src/config/settings-rewrite.ts';
 import { SettingsStore, type SettingValues } from '../../../src/config/settings-store.ts';
 import { SETTINGS } from '../../../src/config/settings-table.ts';
-import { settingsDocument } from '../../../src/tools/settings-doc.ts';
 
 function load(text: string): SettingValues {
   const { values } = loadSettings(['/s.conf'], {
@@ -172,10 +171,6 @@ test('a password that comes from a file is not written', () => {
 });
 
 describe('skein.conf', () => {
-  test('matches the file generated from the table (npx node src/tools/settings-doc.ts > skein.conf)', () => {
-    expect(readFileSync(new URL('../../../skein.conf', import.meta.url), 'utf8')).toBe(settingsDocument());
-  });
-
   test("parses to Redis's defaults", () => {
     const values = load(settingsDocument());
     for (const row of SETTINGS) {

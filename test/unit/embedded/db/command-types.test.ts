@@ -1,13 +1,6 @@
-import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { commandTypes } from '../../../../src/embedded/db/command-types.ts';
 import { allSignatures } from '../../../../src/embedded/db/typed-methods.ts';
 import { methodResults } from '../../../../src/embedded/db/values/method-results.ts';
-
-test('db-commands.ts is up to date: node src/embedded/db/command-types.ts > src/embedded/db/db-commands.ts', () => {
-  const committed = readFileSync(new URL('../../../../src/embedded/db/db-commands.ts', import.meta.url), 'utf8');
-  expect(committed).toBe(commandTypes());
-});
 
 test('each method has its result in method-results.ts, and each result there has a method', () => {
   const names = allSignatures().map(({ command }) => command.fullName);

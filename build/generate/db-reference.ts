@@ -1,14 +1,11 @@
-/**
- * Writes the reference of `server.db` from the command table and the package's types: `npx node
- * docs/.vitepress/db-reference.ts > docs/reference/db.md`. It is committed, so that the package has it, too.
- */
+/** Generates db.md, the reference of `server.db`. The page is committed so that the package can include it. */
 import { readFileSync } from 'node:fs';
+import { anchorOf } from '../../docs/.vitepress/links.ts';
+import { escaped, GROUP_TITLES, nameOf } from '../../docs/.vitepress/references.ts';
 import { roleInTransaction } from '../../src/embedded/db/command-forms.ts';
-import { alwaysBlocks, optionsType, overloadsOf } from '../../src/embedded/db/command-types.ts';
 import type { Signature } from '../../src/embedded/db/signature.ts';
 import { allSignatures } from '../../src/embedded/db/typed-methods.ts';
-import { anchorOf } from './links.ts';
-import { escaped, GROUP_TITLES, nameOf } from './references.ts';
+import { alwaysBlocks, optionsType, overloadsOf } from './command-types.ts';
 
 const INTRODUCTION = `# Methods of db
 
@@ -60,5 +57,3 @@ export function dbReference(): string {
   const types = ['## Types of values', declarations('values/value-types.ts', 'A key, a value')];
   return `${[INTRODUCTION, ...sections, ...database, ...types].join('\n\n')}\n`;
 }
-
-if (import.meta.main) process.stdout.write(dbReference());
