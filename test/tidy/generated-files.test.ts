@@ -4,13 +4,13 @@ import { expect, test } from 'vitest';
 import { GENERATED_FILES } from '../../build/generate/generated-files.ts';
 
 /**
- * Removes what the formatter changes: white space, trailing separators and the leading bar of a union. `npm run lint`
- * checks the layout. Each comment starts a new line, which keeps the diff of a failure readable.
+ * Removes what the formatter changes: white space, trailing separators, the leading bar of a union and parentheses.
+ * `npm run lint` checks the layout. Each comment starts a new line, which keeps the diff of a failure readable.
  */
 function withoutLayout(source: string): string {
   return source
     .replace(/\s/g, '')
-    .replace(/[,;](?=[)\]}])|(?<=[=:(<,])\|/g, '')
+    .replace(/[,;](?=[)\]}])|(?<=[=:(<,])\||[()]/g, '')
     .replaceAll('/**', '\n/**');
 }
 

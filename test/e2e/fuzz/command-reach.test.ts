@@ -18,8 +18,7 @@ const MAX_ATTEMPTS = 5000;
 const WITHOUT_RECORD = ['publish', 'spublish'];
 
 test(`the generator makes each write command succeed and leave a record (FUZZ_SEED=${SEED})`, async () => {
-  const server = new InProcess({ shards: 2, databases: DATABASES });
-  server.run('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
+  const server = new InProcess({ shards: 2, databases: DATABASES, settings: { 'proto-max-bulk-len': '1mb' } });
   const run = (words: Words): string => server.run(...words);
   const payloads = await collectPayloads((words) => decodeReply(Buffer.from(run(words), 'latin1')));
   const generator = new CommandGenerator(new SeededChoice(SEED), payloads);

@@ -225,6 +225,16 @@ test('a subscriber gets each keyspace event once, and is disconnected when it ma
   await client.closed;
 });
 
+test('a follower emits the keyspace event of an overwritten key', async () => {
+  await group.configure('notify-keyspace-events', 'E$o');
+  await client.must('PSUBSCRIBE', '*');
+  for (const value of [1, 2]) await ask(leader, 'SET', 'replaced', value);
+  await ask(leader, 'APPEND', 'replaced', 3);
+  let events = '';
+  while (!events.includes(':append')) events += String(await client.nextReply());
+  expect(events).toContain(':overwritten');
+});
+
 test('follower reads run at the follower, also between writes', async () => {
   await group.configure('raft-max-staleness', 60_000);
   const before = await group.relayedAt(follower);

@@ -209,3 +209,10 @@ test('a renamed command is left to the server', async () => {
   // Another server of the process has its own names.
   expect((await start()).read('KEYS', '*')).toEqual([]);
 });
+
+test('a local read obeys a cached setting after CONFIG SET', async () => {
+  const { db, read } = await start();
+  expect(read('GETBIT', 'key', String(2 ** 24))).toBe(0);
+  await db.async.call('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
+  expect(read('GETBIT', 'key', String(2 ** 24))).toEqual({ error: expect.stringContaining('out of range') });
+});

@@ -72,6 +72,7 @@ describe('beside another reader', () => {
   test('a read waits while its misses are announced, or while its shard is ahead of the clock', () => {
     const announcing = withData();
     announcing.run('CONFIG', 'SET', 'notify-keyspace-events', 'Em');
+    announcing.settings.refresh();
     expect(besideReader(announcing, 'GET', 'a')).toBe(null);
     const ahead = withData();
     ahead.nowMs -= 1000;

@@ -21,8 +21,12 @@ test.each([
   ['json', 'JSON SCHEMA $.b AS a TAG INDEXMISSING $.c AS b TAG $.n AS n NUMERIC $.a[?@>0] AS m NUMERIC'],
 ])(`after each write of a %s key the index equals a new one (SEARCH_SEED=${SEED})`, async (type, definition) => {
   const random = new SeededChoice(SEED);
-  const server = new SearchServer({ shards: 2, databases: DATABASES, journalled: false });
-  server.run('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
+  const server = new SearchServer({
+    shards: 2,
+    databases: DATABASES,
+    journalled: false,
+    settings: { 'proto-max-bulk-len': '1mb' },
+  });
   const run = (words: Words) => decodeReply(Buffer.from(server.run(...words), 'latin1'));
   const generator = new CommandGenerator(random, await collectPayloads(run));
   const commands = WRITE_COMMANDS.filter(({ spec }) => spec.group === 'generic' || typeOfGroup(spec.group) === type);
