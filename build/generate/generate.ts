@@ -10,4 +10,6 @@ const BIOME = createRequire(import.meta.url).resolve('@biomejs/biome/bin/biome')
 
 for (const [path, generate] of Object.entries(GENERATED_FILES)) writeFileSync(join(PROJECT, path), generate());
 const sources = Object.keys(GENERATED_FILES).filter((path) => path.endsWith('.ts'));
-execFileSync(process.execPath, [BIOME, 'format', '--write', ...sources], { cwd: PROJECT, stdio: 'inherit' });
+// Biome needs a second pass to reach its final layout for some long signatures, and `npm run lint` expects that layout.
+for (let pass = 0; pass < 2; pass++)
+  execFileSync(process.execPath, [BIOME, 'format', '--write', ...sources], { cwd: PROJECT, stdio: 'inherit' });
