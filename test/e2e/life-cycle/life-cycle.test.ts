@@ -10,7 +10,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, test } from 'vitest';
+import { afterAll, expect, onTestFailed, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -25,8 +25,6 @@ const SEED = seedOf('LIFE_CYCLE_SEED');
 /** Ends a stage that hangs. */
 const STAGE_MS = 180_000 + 300 * MEGABYTES;
 const POLL_MS = 100;
-/** On a busy machine the default timeout causes elections, which interrupt a fingerprint. */
-const RAFT: Options = { 'raft-election-timeout': 3000 };
 const NO_SNAPSHOT = ['rdb_bgsave_in_progress:0', 'aof_rewrite_in_progress:0', 'aof_rewrite_scheduled:0'];
 
 const data = new LargeDataSet(SEED);
@@ -88,16 +86,19 @@ function takePeakMegabytes({ pid }: ServerProcess): number {
   return Math.round((kibibytes * 1024) / 1e6);
 }
 
-/** Runs a stage and prints its cost. Adds the stage's name and the latest server logs to an error. */
+/** Runs a stage and prints its cost. Adds the stage's name to an error. */
 async function stage<T>(name: string, run: () => Promise<T>): Promise<T> {
   const began = performance.now();
   const result = await run().catch((cause) => {
-    const logs = started.slice(-2).map((server) => server.log().slice(-3000));
-    throw new Error(`${name}: ${cause.message}\n${logs.join('---\n')}`, { cause });
+    throw new Error(`${name}: ${cause.message}`, { cause });
   });
   const peaks = started.filter((server) => server.running && process.platform === 'linux').map(takePeakMegabytes);
   console.log(`${name}: ${((performance.now() - began) / 1000).toFixed(1)} s; peak MB per server: [${peaks}]`);
   return result;
+}
+
+function printLogs(): void {
+  for (const server of started) console.log(`--- log of process ${server.pid}\n${server.log().slice(-10_000)}`);
 }
 
 const fingerprint = (server: ServerProcess) => withClient(server, (client) => data.fingerprint(client));
@@ -166,7 +167,7 @@ async function moveByFullSync(master: ServerProcess): Promise<ServerProcess> {
 
 async function migrateIntoRaft(source: ServerProcess): Promise<ServerProcess> {
   const leader = await verifiedStage('skein migrate into a Raft member', async () => {
-    const target = await start({ ...RAFT, raft: 'yes', 'raft-port': await freePort() });
+    const target = await start({ raft: 'yes', 'raft-port': await freePort() });
     await untilInfo(target, 'raft_role:leader');
     await runTool('migrate', '--from', urlOf(source), '--to', urlOf(target), '--hand-over');
     return target;
@@ -184,11 +185,13 @@ async function sendRaftSnapshot(first: ServerProcess): Promise<void> {
     return server;
   });
   await verifiedStage('a second Raft member installs the snapshot', async () => {
-    const follower = await start({ ...RAFT, 'raft-join': `127.0.0.1:${leader.port}`, 'raft-port': await freePort() });
+    const follower = await start({ 'raft-join': `127.0.0.1:${leader.port}`, 'raft-port': await freePort() });
     await untilInfo(follower, 'raft_voters:2', 'loading:0');
     const committed = await infoNumber(leader, 'raft_commit_index');
     const hasApplied = async () => (await infoNumber(follower, 'raft_applied_index')) >= committed;
     await waitUntil('the follower has applied the log', hasApplied, STAGE_MS, POLL_MS);
+    // DEBUG DIGEST blocks a worker for about 15 s per GB. A leader steps down once that exceeds busy-reply-threshold.
+    expect(await ask(follower, 'CONFIG', 'SET', 'busy-reply-threshold', 0)).toBe('OK');
     // A follower would forward the searches to the leader.
     const leads = async () => (await ask(follower, 'CLUSTER', 'FAILOVER')) === 'OK';
     await waitUntil('the second member leads', leads, STAGE_MS, POLL_MS);
@@ -198,6 +201,7 @@ async function sendRaftSnapshot(first: ServerProcess): Promise<void> {
 }
 
 test(`${MEGABYTES} MB survive the life cycle (LIFE_CYCLE_SEED=${SEED})`, { timeout: 5 * STAGE_MS }, async () => {
+  onTestFailed(printLogs);
   let server = await writeAndRewrite();
   server = await killAndRestart(server);
   server = await moveByDump(server);
