@@ -9,15 +9,17 @@
  * Invariant 1: the word of the committed bytes rises after the buffer has grown, and before `reach` returns. So a
  *              thread that learns of an offset through a lock, an atomic word or a message finds it in its views.
  */
-import { commitBytes, reserveBytes } from './shared-bytes.ts';
+import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from './shared-bytes.ts';
 import { raiseWord } from './sync/word-lock.ts';
-import { tableCapacity } from './system-room.ts';
+import { HEAP_ROOM_BYTES, tableCapacity } from './system-room.ts';
 
 const COMMITTED = 0;
 const CAPACITY = 1;
 const HEAD_BYTES = 64;
 /** This much is committed from the start. */
 const FIRST_BYTES = 8 * 1024;
+/** Up to this size a table grows without a check of the free memory. */
+const UNCHECKED_BYTES = 2 ** 20;
 /** Up to this size a table may use the room that the data leaves, so a full server still takes clients. */
 const SMALL_BYTES = 64 * 2 ** 20;
 
@@ -70,7 +72,8 @@ export class GrowingMemory {
   private grow(end: number): boolean {
     if (end > this.capacityBytes) return false;
     const bytes = Math.min(2 ** Math.ceil(Math.log2(end)), this.capacityBytes);
-    if (!commitBytes(this.memory, HEAD_BYTES + bytes, bytes > SMALL_BYTES)) return false;
+    const roomBytes = bytes > SMALL_BYTES ? PROCESS_ROOM_BYTES : HEAP_ROOM_BYTES;
+    if (!commitBytes(this.memory, HEAD_BYTES + bytes, bytes > UNCHECKED_BYTES ? roomBytes : 0)) return false;
     raiseWord(this.head, COMMITTED, bytes);
     return true;
   }

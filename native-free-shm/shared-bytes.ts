@@ -16,8 +16,8 @@ import { canCommit, isGranted } from './system-room.ts';
 const MIN_BYTES = 100 * 1024;
 /** Without a gap Linux joins adjacent buffers, and may put a huge page over several small ones. */
 const GAP_BYTES = 64 * 1024;
-/** V8 ends the process if its heap cannot grow. So this much stays for heaps, buffers, and the thread that saves. */
-const ROOM_BYTES = 256 * 2 ** 20;
+/** Growing data leaves this much free for heaps, buffers, small tables, and the thread that saves. */
+export const PROCESS_ROOM_BYTES = 256 * 2 ** 20;
 /** A refusal costs system calls, and commands may ask all the time. */
 const ASK_AGAIN_MS = 100;
 
@@ -34,14 +34,14 @@ export function reserveBytes(maxBytes: number, bytes: number): SharedArrayBuffer
 }
 
 /**
- * Commits the first `bytes` of a buffer from `reserveBytes`. Returns false if the system refuses, and with `leavesRoom`
- * also if too little would be left for the rest of the process. Any thread may call it at any time.
+ * Commits the first `bytes` of a buffer from `reserveBytes`. Returns false if the system refuses, or if less than
+ * `roomBytes` would be left for the rest of the process. Any thread may call it at any time.
  */
-export function commitBytes(buffer: SharedArrayBuffer, bytes: number, leavesRoom: boolean): boolean {
+export function commitBytes(buffer: SharedArrayBuffer, bytes: number, roomBytes: number): boolean {
   const addedBytes = bytes - buffer.byteLength;
   if (addedBytes <= 0) return true;
   if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + ASK_AGAIN_MS) return false;
-  if (!leavesRoom || canCommit(addedBytes + ROOM_BYTES)) isGranted(() => buffer.grow(bytes));
+  if (roomBytes === 0 || canCommit(addedBytes + roomBytes)) isGranted(() => buffer.grow(bytes));
   // `grow` also fails if another thread has grown the buffer further.
   if (buffer.byteLength >= bytes) return true;
   refusedAtMs.set(buffer, performance.now());

@@ -12,7 +12,8 @@ const MIN_OWN_ADDRESS_BYTES = 256 * MIB;
 const MIN_TABLE_BYTES = 8 * MIB;
 /** Asking takes little time beside filling a buffer of this length. */
 const MIN_ASKED_BYTES = 8 * MIB;
-const HEAP_ROOM_BYTES = 64 * MIB;
+/** V8 ends the process if its heap cannot grow. This much stays free for the heap and for short buffers. */
+export const HEAP_ROOM_BYTES = 64 * MIB;
 
 let addressLimit: number | undefined;
 
@@ -108,7 +109,8 @@ function bytesIn(text: string, field: string): number {
 
 function procText(path: string): string {
   try {
-    return readFileSync(`/proc/${path}`, 'latin1');
+    // With any other encoding Node.js allocates 16 KiB of buffers per file, just when memory may be short.
+    return readFileSync(`/proc/${path}`, 'utf8');
   } catch {
     // Only Linux has these files. Without them the system itself still refuses what it does not have.
     return '';

@@ -10,7 +10,8 @@
  * Invariant 2: data is opened only after a quarter as many spare pages, as far as the pool has them. So they are
  *              committed when the system begins to refuse.
  */
-import { commitBytes, reserveBytes } from '../shared-bytes.ts';
+import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
+import { HEAP_ROOM_BYTES } from '../system-room.ts';
 import {
   MAX_SEGMENTS,
   PAGE_BYTES,
@@ -159,9 +160,7 @@ export class PoolSegments {
     const { words, memory } = this;
     const pages = memory.segmentPages[buffer];
     const count = buffer >= memory.firstSpare ? SPARE_PAGES : DATA_PAGES;
-    // Without its first segments a pool is of no use at all.
-    const leavesRoom = (words[count] + pages) * PAGE_BYTES > FIRST_SEGMENT_BYTES;
-    if (!commitBytes(memory.segments[buffer], bufferBytes(pages), leavesRoom)) return false;
+    if (!commitBytes(memory.segments[buffer], bufferBytes(pages), this.roomToLeave(words[count] + pages))) return false;
     const segment = words[OPEN];
     words[BUFFERS + segment] = buffer;
     words[count] += pages;
@@ -169,6 +168,14 @@ export class PoolSegments {
     this.follow();
     this.onOpen(segment * PAGES_PER_SEGMENT, pages);
     return true;
+  }
+
+  /** Returns the bytes that must stay free when the open data pages or spare pages grow to `pages`. */
+  private roomToLeave(pages: number): number {
+    if (pages * PAGE_BYTES > FIRST_SEGMENT_BYTES) return PROCESS_ROOM_BYTES;
+    // The pool with spare pages holds the keys, and a server is useless without its first segments. Other pools hold
+    // tables, some of them one per shard, whose first segments together could take all the memory of the heap.
+    return this.maxSparePages > 0 ? 0 : HEAP_ROOM_BYTES;
   }
 
   private addViews(buffer: number): void {

@@ -80,14 +80,26 @@ describeWith(['prlimit'], 'without memory', () => {
   test('commands that need a long buffer get OOM, and the keys stay', async () => {
     const [{ server, client }, target] = await Promise.all([start(), start()]);
     await client.must('SETRANGE', 'long', 100 * MIB, 'x');
-    // MIGRATE and MULTI each allocate 8 MiB before their first check, so the heap needs the server's whole reserve.
-    allowMore(server, 64 * MIB);
+    // WATCH commits the table in which MIGRATE locks the key, so that MIGRATE gets as far as the payload.
+    await client.pipeline([['WATCH', 'long'], ['UNWATCH']]);
+    allowMore(server, ROOM_BYTES);
     expect(await client.call('DUMP', 'long')).toEqual(OOM);
     expect(await client.call('MIGRATE', '127.0.0.1', target.server.port, 'long', 0, 600_000)).toEqual(OOM);
     const replies = await client.pipeline(transaction);
     expect(replies).toContainEqual(OOM);
     expect(replies.at(-1)).toEqual(errorLike(/^EXECABORT/));
     expect(await client.must('STRLEN', 'long')).toBe(100 * MIB + 1);
+  });
+
+  test('tables that are committed on first use leave the reserve of the heap alone', async () => {
+    const [{ server, client }, target] = await Promise.all([start(), start()]);
+    const migrate: Command = ['MIGRATE', '127.0.0.1', target.server.port, 'k', 0, 600_000];
+    await client.must('SET', 'k', 'v');
+    allowMore(server, ROOM_BYTES);
+    for (const command of [['WATCH', 'k'], ['BLPOP', 'list', 0.01], ['SUBSCRIBE', 'news'], migrate])
+      expect(await ask(server, ...command), String(command)).toEqual(OOM);
+    allowMore(server, Infinity);
+    await waitUntil('MIGRATE', async () => (await client.call(...migrate)) === 'OK');
   });
 
   test('an index whose path cannot copy a long string is incomplete until memory returns', async () => {
