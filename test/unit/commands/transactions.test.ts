@@ -203,6 +203,15 @@ describe.each([1, 4])('WATCH with %i shards', (shards) => {
   });
 });
 
+test('an aborted transaction stores no further commands', () => {
+  const server = new InProcess();
+  server.run('MULTI');
+  server.run('GET');
+  expect(server.run('SET', 'x', 'y')).toBe(QUEUED);
+  expect(server.runAs(server.connect(), 'CLIENT', 'LIST', 'ID', '1')).toMatch(/ multi=0 .* multi-mem=0 /);
+  expect(server.run('EXEC')).toBe(ABORTED);
+});
+
 test('CLIENT LIST shows the transaction, its queue, and a modified watched key', () => {
   const server = new InProcess();
   const other = server.connect();

@@ -74,6 +74,8 @@ export class Transaction {
 
   /** Queues a copy of a command. `flags` are those of the command and of the script that it runs. */
   queue(command: CommandInfo, args: Args, flags: number): void {
+    // As in Redis, a command that will never run is not stored.
+    if (this.aborted) return;
     const { count, frameStart } = args;
     const base = frameStart >= 0 ? frameStart : args.starts[0];
     const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
