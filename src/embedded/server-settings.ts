@@ -367,6 +367,8 @@ export interface ServerSettings {
   'search-min-prefix'?: number;
   /** Milliseconds after which a cursor that nobody reads is deleted. MAXIDLE can only choose less. Default: 300000. */
   'search-cursor-max-idle'?: number;
+  /** Maximum number of open cursors per index. More than 512, the limit per server, counts as 512. Default: 128. */
+  'search-index-cursor-limit'?: number;
   /** TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none. Default: 0. */
   'http-port'?: number;
   /** Addresses of the HTTP port, as in bind. Default: 127.0.0.1 -::1. */

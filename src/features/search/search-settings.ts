@@ -6,6 +6,8 @@ import { choice, INT_MAX, integer, LONG_MAX, text } from '../../config/setting.t
 export const MAX_RESULTS = 1_000_000;
 /** The value of search-max-aggregate-results that means no limit. */
 export const UNLIMITED_ROWS = 2 ** 31;
+/** The maximum number of open cursors of all indexes together. */
+export const MAX_CURSORS = 512;
 export const SCORERS = [
   ...(['BM25STD', 'BM25STD.NORM', 'BM25STD.TANH', 'BM25'] as const),
   ...(['TFIDF', 'TFIDF.DOCNORM', 'DISMAX', 'DOCSCORE', 'HAMMING'] as const),
@@ -60,7 +62,15 @@ export const SEARCH_SETTINGS = [
     'Milliseconds after which a cursor that nobody reads is deleted. MAXIDLE can only choose less.',
     { moduleArgument: 'CURSOR_MAX_IDLE', implemented: true, clamp: [1, INT_MAX] },
   ),
-  // These settings change replies or set limits in Redis. Skein accepts only their defaults.
+  integer(
+    'search-index-cursor-limit',
+    128,
+    0,
+    LONG_MAX,
+    `Maximum number of open cursors per index. More than ${MAX_CURSORS}, the limit per server, counts as ${MAX_CURSORS}.`,
+    { moduleArgument: 'INDEX_CURSOR_LIMIT', implemented: true, clamp: [0, MAX_CURSORS] },
+  ),
+  // These settings change replies or set limits in Redis. Each default states what Skein does, and cannot be changed.
   choice('search-on-timeout', ['return', 'fail'], 'fail', 'Whether a query that times out returns partial results.', {
     moduleArgument: 'ON_TIMEOUT',
     missingFeature: 'partial search results',
@@ -71,22 +81,16 @@ export const SEARCH_SETTINGS = [
   }),
   integer(
     'search-max-prefix-expansions',
-    200,
+    INT_MAX,
     1,
     LONG_MAX,
-    'Terms that a prefix matches in Redis. Skein matches all.',
-    {
-      moduleArgument: 'MAXPREFIXEXPANSIONS',
-      missingFeature: 'limit on prefix expansions',
-    },
+    'Maximum number of terms that a prefix matches. The default means no limit; Redis stops at 200.',
+    { moduleArgument: 'MAXPREFIXEXPANSIONS', missingFeature: 'limit on prefix expansions', clamp: [1, INT_MAX] },
   ),
-  integer('search-max-expansions', 200, 1, LONG_MAX, 'The older name of search-max-prefix-expansions.', {
+  integer('search-max-expansions', INT_MAX, 1, LONG_MAX, 'The older name of search-max-prefix-expansions.', {
     moduleArgument: 'MAXEXPANSIONS',
     missingFeature: 'limit on prefix expansions',
-  }),
-  integer('search-index-cursor-limit', 128, 0, LONG_MAX, 'Cursors per index in Redis. Skein allows 512 per server.', {
-    moduleArgument: 'INDEX_CURSOR_LIMIT',
-    missingFeature: 'cursor limit per index',
+    clamp: [1, INT_MAX],
   }),
   integer('search-min-stem-len', 4, 2, LONG_MAX, 'Shorter words are not stemmed.', {
     moduleArgument: 'MINSTEMLEN',

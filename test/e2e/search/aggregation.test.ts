@@ -1,7 +1,6 @@
 /** FT.AGGREGATE and FT.CURSOR on a server with several workers and shards. */
 import { createClient } from 'redis-6';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { MAX_CURSORS } from '../../../src/features/search/aggregate/cursors.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -183,8 +182,8 @@ describe('a cursor', () => {
     const command = 'FT.AGGREGATE orders @price:[0~0] WITHCURSOR COUNT 1'
       .split(' ')
       .map((word) => word.replace('~', ' '));
-    const replies = await client.pipeline(Array(MAX_CURSORS + 1).fill(command));
-    expect(replies.pop()).toEqual(new ReplyError(expect.stringContaining('Too many cursors')));
+    const replies = await client.pipeline(Array(129).fill(command));
+    expect(replies.pop()).toEqual(new ReplyError(expect.stringContaining('INDEX_CURSOR_LIMIT of 128')));
     const deleted = await client.pipeline(
       replies.map((reply) => ['FT.CURSOR', 'DEL', 'orders', (reply as number[])[1]]),
     );

@@ -349,6 +349,7 @@ describe('settings that change replies', () => {
     ['loadmodule /redisearch.so NOGC MAXSEARCHRESULTS 50', 'search-max-search-results', '50'],
     ['loadmodule /redisearch.so MAXSEARCHRESULTS -1', 'search-max-search-results', '1000000'],
     ['search-min-stem-len 4', 'search-min-stem-len', '4'],
+    ['search-max-prefix-expansions 4294967295', 'search-max-prefix-expansions', '2147483647'],
     ['locale-collate C', 'locale-collate', 'C'],
   ])('%j sets %s', (text, name, value) => {
     expect(shown(['/a'], { '/a': text }, name)).toBe(value);
@@ -360,7 +361,8 @@ describe('settings that change replies', () => {
     'cluster-blacklist-ttl 600',
     'search-on-timeout return',
     'search-min-stem-len 2',
-    'search-max-prefix-expansions 10',
+    'search-max-prefix-expansions 200',
+    'search-max-expansions 200',
     'json.max-document-size 1mb',
     'bf.bloom-memory-usage-limit 1mb',
     'loadmodule /redisearch.so EXTLOAD /scorer.so',

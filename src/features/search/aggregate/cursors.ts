@@ -11,10 +11,10 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
 import type { Catalog } from '../definitions/catalog.ts';
 import { SearchError } from '../search-error.ts';
+import { MAX_CURSORS } from '../search-settings.ts';
 import { copyRows } from './row-pages.ts';
 
 export const CURSOR_SHARD = 0;
-export const MAX_CURSORS = 512;
 /** The rows of all cursors together take at most this much. */
 const MAX_CURSOR_BYTES = 256 * 2 ** 20;
 /**
@@ -108,12 +108,15 @@ export class Cursors {
   }
 
   /**
-   * Adds a cursor that will get `bytes` of pages. `maxmemory` is 0 for none. Throws SearchError if there is no room.
+   * Adds a cursor that will get `bytes` of pages. `maxmemory` is 0 for none. Throws SearchError if there is no room,
+   * or if the index already has `maxPerIndex` cursors.
    */
-  open(facts: CursorFacts, bytes: number, maxmemory: number): void {
+  open(facts: CursorFacts, bytes: number, maxmemory: number, maxPerIndex: number): void {
     const { memory } = this;
     this.sweep(() => true);
     const all = this.all();
+    if (all.filter((cursor) => cursor[SLOT.indexId] === facts.indexId).length >= maxPerIndex)
+      throw new SearchError(`INDEX_CURSOR_LIMIT of ${maxPerIndex} has been reached for an index`);
     if (all.length === MAX_CURSORS) throw new SearchError(`Too many cursors: at most ${MAX_CURSORS} can be open`);
     const maxBytes = Math.min(MAX_CURSOR_BYTES, maxmemory * MAX_MEMORY_SHARE || MAX_CURSOR_BYTES);
     if (all.reduce((sum, cursor) => sum + cursor[SLOT.bytes], bytes) > maxBytes)

@@ -166,8 +166,9 @@ function* storeCursor(
   const cursors = (): Cursors => new Cursors(ctx.spaces[CURSOR_SHARD].index!, call.uptimeMs());
   const bytes = pages.reduce((sum, page) => sum + page.length, 0);
   yield CURSOR_SHARD;
-  const maxmemory = ctx.session!.server.settings.number('maxmemory');
-  cursors().open({ id, indexId: call.id, resp: call.reply.resp, count, total, idleMs }, bytes, maxmemory);
+  const maxmemory = call.settings.number('maxmemory');
+  const maxPerIndex = call.settings.number('search-index-cursor-limit');
+  cursors().open({ id, indexId: call.id, resp: call.reply.resp, count, total, idleMs }, bytes, maxmemory, maxPerIndex);
   for (const [i, page] of pages.entries()) {
     if (i > 0) yield CURSOR_SHARD;
     const cursor = cursors().find(id);

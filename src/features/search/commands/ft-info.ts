@@ -1,6 +1,6 @@
 /** FT.INFO and FT.TAGVALS. Both wait until the index has all writes, as a query does. */
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { CURSOR_SHARD, Cursors, MAX_CURSORS } from '../aggregate/cursors.ts';
+import { CURSOR_SHARD, Cursors } from '../aggregate/cursors.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { tagSpace } from '../index/contents.ts';
 import type { IndexPart } from '../index/index-part.ts';
@@ -74,7 +74,7 @@ export function* ftInfo(call: SearchCall): Steps {
   replyNumbers(reply, {
     global_idle: cursors.length,
     global_total: cursors.length,
-    index_capacity: MAX_CURSORS,
+    index_capacity: call.settings.number('search-index-cursor-limit'),
     index_total: cursors.filter((id) => id === call.id).length,
   });
   if (index.hasOwnStopWords) {

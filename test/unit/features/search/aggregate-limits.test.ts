@@ -2,7 +2,6 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { MAX_CURSORS } from '../../../../src/features/search/aggregate/cursors.ts';
 import { parseExpression } from '../../../../src/features/search/aggregate/expression.ts';
 import { budgetWith } from '../../../support/budgets.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
@@ -66,6 +65,23 @@ test('the timeout counts the work of the stages, but not the build of the index'
   expect(longRows('!strlen($p)')).toBe('-Timeout limit was reached');
 });
 
+test('search-index-cursor-limit bounds the cursors of each index, within the limit of the server', () => {
+  const server = serverWith(2);
+  server.line('FT.CREATE other SCHEMA n TAG');
+  const open = (index: string) => server.line(`FT.AGGREGATE ${index} * WITHCURSOR COUNT 1`) as Reply[];
+  expect(server.line('FT.CONFIG SET INDEX_CURSOR_LIMIT 1')).toBe('OK');
+  const [, id] = open('i');
+  expect(open('i')).toBe('-INDEX_CURSOR_LIMIT of 1 has been reached for an index');
+  expect(open('other')[1]).toBeGreaterThan(0);
+  server.line(`FT.CURSOR DEL i ${id}`);
+  expect(open('i')[1]).toBeGreaterThan(0);
+
+  server.line('CONFIG SET search-index-cursor-limit 1000');
+  expect(server.line('CONFIG GET search-index-cursor-limit')).toEqual(['search-index-cursor-limit', '512']);
+  for (let count = 2; count < 512; count++) expect(open('i')[1]).toBeGreaterThan(0);
+  expect(open('other')).toBe('-Too many cursors: at most 512 can be open');
+});
+
 test('cursors take at most a tenth of maxmemory, and FT.INFO counts them', () => {
   const server = serverWith(100);
   server.line('FT.CREATE other SCHEMA n TAG');
@@ -77,7 +93,7 @@ test('cursors take at most a tenth of maxmemory, and FT.INFO counts them', () =>
   expect(open('i')).toBe('-OOM the open cursors need too much memory');
   const info = server.line('FT.INFO i') as Reply[];
   expect(info[info.indexOf('cursor_stats') + 1]).toEqual([
-    ...['global_idle', 2, 'global_total', 2, 'index_capacity', MAX_CURSORS, 'index_total', 1],
+    ...['global_idle', 2, 'global_total', 2, 'index_capacity', 128, 'index_total', 1],
   ]);
   server.line(`FT.CURSOR DEL i ${id}`);
   expect(open('i')[1]).toBeGreaterThan(0);
