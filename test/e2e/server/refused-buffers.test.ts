@@ -11,8 +11,11 @@ import { errorLike, PATIENT } from '../raft/client-group.ts';
 import { ask, RaftGroup } from '../raft/raft-group.ts';
 
 const MIB = 2 ** 20;
-/** With this much room, every buffer of 8 MiB or more is refused. */
-const ROOM_BYTES = 40 * MIB;
+/**
+ * Below 72 MiB of room, every buffer of 8 MiB or more is refused. Shorter buffers take up to about 40 MiB before V8
+ * collects them. This value lies in the middle, because a collection can also add to the room.
+ */
+const ROOM_BYTES = 56 * MIB;
 const OOM = errorLike(/^OOM /);
 /** A value whose bytes are commands. */
 const HOSTILE = Buffer.alloc(20 * MIB, frame(['SET', 'injected', 'yes']));
