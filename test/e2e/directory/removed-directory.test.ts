@@ -1,4 +1,4 @@
-import { cpSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { builtLibrary } from '../../support/built-library.ts';
@@ -22,8 +22,9 @@ const remove = (path: string): void => rmSync(path, { recursive: true, maxRetrie
 /** Puts a copy in the place of `path`, as the restore of a backup does. */
 function replace(path: string): void {
   const spare = newDirectory();
-  // The server may rename a temporary file during the copy.
-  cpSync(path, join(spare, 'copy'), { recursive: true, filter: (file) => !basename(file).startsWith('temp-') });
+  // The server may rename a temporary file during the copy, and cpSync refuses sockets.
+  const filter = (file: string): boolean => !basename(file).startsWith('temp-') && !lstatSync(file).isSocket();
+  cpSync(path, join(spare, 'copy'), { recursive: true, filter });
   renameSync(path, join(spare, 'old'));
   renameSync(join(spare, 'copy'), path);
 }
