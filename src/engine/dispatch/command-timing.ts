@@ -243,7 +243,8 @@ export class CommandTiming {
     // A command that only concerns its session leaves the shards of an earlier command in `held`.
     if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
       deps.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
-    if (this.samples.isOn) this.samples.record(command, args, micros, replyBytes, exact, caller === CALLER.script);
+    // As in Redis, a script is charged as a whole to the keys that it declares.
+    if (this.samples.isOn && caller !== CALLER.script) this.samples.record(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
     if (deps.settings.epoch !== this.settingsEpoch) this.refresh();
     this.checkForReset();

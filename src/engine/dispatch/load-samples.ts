@@ -55,18 +55,11 @@ export class LoadSamples {
 
   /**
    * Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped
-   * here. A call `inScript` causes no network traffic, and its slot is charged with the whole script.
+   * here.
    */
-  record(
-    command: CommandInfo,
-    args: Args,
-    micros: number,
-    replyBytes: number,
-    exact: boolean,
-    inScript: boolean,
-  ): void {
+  record(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
     const { hotKeys } = this.deps;
-    if (hotKeys.isActive) hotKeys.add(command, args, micros, inScript ? 0 : requestBytes(args) + replyBytes, 1);
+    if (hotKeys.isActive) hotKeys.add(command, args, micros, requestBytes(args) + replyBytes, 1);
     let calls = SAMPLE_EVERY;
     if (exact && (micros >= LONG_MICROS * args.count || this.firstCallsLeft > 0)) {
       if (this.firstCallsLeft > 0) this.firstCallsLeft--;
@@ -75,8 +68,7 @@ export class LoadSamples {
       if (this.untilSample-- > 0) return;
       this.untilSample = this.nextGap();
     }
-    if (!inScript) this.charge(command, args, micros, replyBytes, calls);
-    else if (hotKeys.takesSamples) hotKeys.add(command, args, micros, 0, calls);
+    this.charge(command, args, micros, replyBytes, calls);
   }
 
   /** Charges a call to its slots and keys. The keys of a command share its cost equally. */

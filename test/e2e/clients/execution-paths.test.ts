@@ -11,7 +11,7 @@ import { blockedSender, type Sender, type Words, waysToSend } from './ways-to-se
 /** More than the first calls of a command, which are always timed. */
 const CALLS = 20;
 /** Attached threads report late, and pushes use another connection. */
-const EVENTUALLY = { timeout: 60_000, interval: 10 };
+const EVENTUALLY = { timeout: 60_000, interval: 25 };
 const REDIS = referenceServer('redis-8.8');
 
 /** A command under test, and the keyspace event that it causes for a new key. */
@@ -119,7 +119,7 @@ function testObservers(probe: Probe): void {
     await sender.send(Array(CALLS).fill([probe.name, ...probe.args(key)]));
     await admin.must('HOTKEYS', 'STOP');
     const [report] = (await admin.must('HOTKEYS', 'GET')) as Map<string, unknown[]>[];
-    expect([...report.get('by-cpu-time-us')!, ...report.get('by-net-bytes')!]).toContain(key);
+    expect([...report.get('by-cpu-time-us')!, ...report.get('by-net-bytes')!]).toContain(probe.args(key)[0]);
   });
 
   test(`${probe.name}: MONITOR`, async () => {

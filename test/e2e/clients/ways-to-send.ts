@@ -1,10 +1,12 @@
 /** Every way in which a command can reach the engine, for execution-paths.test.ts. */
+
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import { freePort } from '../../support/free-port.ts';
 import { RespClient } from '../../support/resp-client.ts';
 import { type ServerCommand, SKEIN } from '../../support/server-command.ts';
 import type { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { HttpServer } from '../http/http-server.ts';
 
 export type Words = [string, ...string[]];
 
@@ -88,11 +90,11 @@ export function waysToSend(servers: ServerGroup, closers: (() => Promise<unknown
   };
   const byHttp = async (): Promise<Sender> => {
     const httpPort = await freePort();
-    const { port } = await start(SKEIN, { 'http-port': httpPort });
-    const post = (body: string) => fetch(`http://127.0.0.1:${httpPort}/pipeline`, { method: 'POST', body });
-    return { port, send: async (commands) => (await post(JSON.stringify(commands))).arrayBuffer() };
+    const server = new HttpServer(await start(SKEIN, { 'http-port': httpPort }), httpPort);
+    return { port: server.process.port, send: (commands) => server.run(...commands) };
   };
-  const byScript: Send = (client, commands) => client.pipeline(commands.map((words) => ['EVAL', SCRIPT, 0, ...words]));
+  const byScript: Send = (client, commands) =>
+    client.pipeline(commands.map((words) => ['EVAL', SCRIPT, 1, words[1], ...words]));
   let onceNumber = 0;
   const once: Send = (client, commands) =>
     client.pipeline(commands.flatMap((words) => [['CLIENT', 'ONCE', 'session', ++onceNumber], words]));
