@@ -4,6 +4,8 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 exec </dev/null
 export CI=true
+# vitest.config.ts sets this too; here it reaches the servers of Redis's suites.
+export SKEIN_ASSERT_LATCHES=yes
 # A request to the registry that stalls is sent again after half a minute, and not after five.
 export npm_config_prefer_offline=true npm_config_fetch_timeout=30000 npm_config_fetch_retries=5 npm_config_fetch_retry_mintimeout=1000
 report=$(mktemp -d)
