@@ -5,7 +5,7 @@ import type { BuiltFile } from './build.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
 /** The dashboard's page has these. The package does not depend on them. */
-const IN_THE_PAGE = ['preact', 'uplot'];
+const IN_THE_PAGE = ['preact', '@preact/signals', '@preact/signals-core', 'uplot'];
 
 function packageJson(directory: string): { version: string; license: string; dependencies: Record<string, string> } {
   return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8'));

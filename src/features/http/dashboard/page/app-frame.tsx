@@ -6,7 +6,6 @@ import { HotSpots } from './hot-spots/hot-spots.tsx';
 import { KeyBrowser } from './keys/key-browser.tsx';
 import type { LiveState } from './live-stats.ts';
 import type { Session } from './login-session.ts';
-import { useObserved } from './observable.ts';
 import { Overview } from './overview/overview.tsx';
 import { SearchView } from './search/search-view.tsx';
 import { CommandError, type NotReady } from './server-api.ts';
@@ -39,9 +38,9 @@ interface AppFrameProps {
 /** Shows the view that the address names, and keeps the title of the document up to date. */
 export function AppFrame({ session, onSignOut }: AppFrameProps) {
   const [routes] = useState(watchRoute);
-  const route = useObserved(routes);
-  const state = useObserved(session.live.state);
-  const reasons = useObserved(session.live.reasons);
+  const route = routes.value;
+  const state = session.live.state.value;
+  const reasons = session.live.reasons.value;
   const isReady = reasons.length === 0;
   useEffect(() => {
     document.title = `${isReady ? '' : 'Not ready – '}${TABS.find(({ view }) => view === route.view)?.name} – Skein`;

@@ -1,6 +1,7 @@
 /** Asks the server for its statistics once a second, for as long as somebody is signed in. */
+
+import { signal } from '@preact/signals';
 import type { Sample } from '../load-sample.ts';
-import { Observable } from './observable.ts';
 import { SampleHistory } from './sample-history.ts';
 import { CommandError, LoginError, type NotReady, type ServerApi } from './server-api.ts';
 import { type ServerSnapshot, takeSnapshot } from './server-snapshot.ts';
@@ -25,9 +26,9 @@ export interface LiveState {
 
 /** Polls from its construction until `stop`. A refused login ends the polling, and calls `onLoginRefused`. */
 export class LiveStats {
-  readonly state = new Observable<LiveState>({ now: null, before: null, failure: null });
+  readonly state = signal<LiveState>({ now: null, before: null, failure: null });
   /** The reasons why the server is not ready. */
-  readonly reasons = new Observable<readonly NotReady[]>([]);
+  readonly reasons = signal<readonly NotReady[]>([]);
   readonly history = new SampleHistory();
   private readonly api: ServerApi;
   private readonly onLoginRefused: (error: LoginError) => void;
@@ -68,7 +69,7 @@ export class LiveStats {
       if (this.isStopped) return;
       if (error instanceof LoginError) return this.onLoginRefused(error);
       this.history.interrupt();
-      this.state.set({ ...this.state.value, failure: error instanceof Error ? error : new Error(String(error)) });
+      this.state.value = { ...this.state.value, failure: error instanceof Error ? error : new Error(String(error)) };
     }
     if (this.isStopped) return;
     const everyMs = document.hidden || this.isForbidden() ? EVERY_MS_HIDDEN : EVERY_MS;
@@ -81,7 +82,7 @@ export class LiveStats {
     try {
       reasons = await this.api.readiness();
     } finally {
-      this.reasons.set(reasons);
+      this.reasons.value = reasons;
     }
   }
 
@@ -104,6 +105,6 @@ export class LiveStats {
     this.history.add(now);
     const before = this.recent[0] ?? null;
     this.recent = [...this.recent, now].slice(-AVERAGED);
-    this.state.set({ now, before, failure: null });
+    this.state.value = { now, before, failure: null };
   }
 }

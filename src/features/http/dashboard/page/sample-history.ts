@@ -72,12 +72,12 @@ export class SampleHistory {
 
   /**
    * Returns the samples, oldest first. A long range ends with samples of the shorter ones, since it has none of the
-   * last minutes itself.
+   * last minutes itself. The array is always a new copy, because a chart renders again only when a prop changes.
    */
   samples(range: Range): readonly Sample[] {
     const own = this.ranges.get(range)?.samples ?? [];
     const shorter = RANGES[RANGES.indexOf(range) - 1];
-    if (shorter === undefined) return own;
+    if (shorter === undefined) return [...own];
     const endMs = own.at(-1)?.timeMs ?? 0;
     return [...own, ...this.samples(shorter).filter(({ timeMs }) => timeMs > endMs)];
   }

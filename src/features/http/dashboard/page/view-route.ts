@@ -2,8 +2,9 @@
  * The route says which view is shown, and of which key. It is part of the address, so the buttons of the browser work,
  * and a view can be a bookmark.
  */
+
+import { type Signal, signal } from '@preact/signals';
 import { type Bytes, bytesOfText, textOfBytes } from './byte-string.ts';
-import { Observable } from './observable.ts';
 
 export const VIEWS = ['overview', 'topology', 'clients', 'hot-spots', 'keys', 'search', 'console'] as const;
 export type View = (typeof VIEWS)[number];
@@ -48,8 +49,10 @@ function keyOf(parameters: URLSearchParams): Bytes | null {
 }
 
 /** Follows the address of the page. */
-export function watchRoute(): Observable<Route> {
-  const route = new Observable(routeOf(location.hash));
-  addEventListener('hashchange', () => route.set(routeOf(location.hash)));
+export function watchRoute(): Signal<Route> {
+  const route = signal(routeOf(location.hash));
+  addEventListener('hashchange', () => {
+    route.value = routeOf(location.hash);
+  });
   return route;
 }

@@ -1,6 +1,6 @@
 /** The console's lines and their answers. They last until the user signs out, and are stored nowhere. */
 
-import { Observable } from '../observable.ts';
+import { signal } from '@preact/signals';
 import type { Command, ServerApi } from '../server-api.ts';
 import { type CommandHelp, readCommandHelp } from './command-help.ts';
 import { wordsOf } from './command-line.ts';
@@ -25,9 +25,9 @@ export interface ConsoleEntry {
 
 /** Keeps the last 200 lines, and the database that SELECT has chosen. An error becomes the answer of its line. */
 export class ConsoleLog {
-  readonly entries = new Observable<readonly ConsoleEntry[]>([]);
-  readonly help = new Observable<readonly CommandHelp[]>([]);
-  readonly db = new Observable(0);
+  readonly entries = signal<readonly ConsoleEntry[]>([]);
+  readonly help = signal<readonly CommandHelp[]>([]);
+  readonly db = signal(0);
   private readonly api: ServerApi;
   private lastId = 0;
 
@@ -37,21 +37,21 @@ export class ConsoleLog {
 
   /** Loads the descriptions of the commands. A user without the right to see them has no completion. */
   async loadHelp(): Promise<void> {
-    if (this.help.value.length === 0) this.help.set(await readCommandHelp(this.api).catch(() => []));
+    if (this.help.value.length === 0) this.help.value = await readCommandHelp(this.api).catch(() => []);
   }
 
   clear(): void {
-    this.entries.set([]);
+    this.entries.value = [];
   }
 
   async run(line: string): Promise<void> {
     const id = ++this.lastId;
     const entry: ConsoleEntry = { id, db: this.db.value, line, answer: null, isError: false };
-    this.entries.set([...this.entries.value, entry].slice(-KEPT_ENTRIES));
+    this.entries.value = [...this.entries.value, entry].slice(-KEPT_ENTRIES);
     const answer = await this.answerTo(line).catch((error: Error) => error);
     const isError = answer instanceof Error;
     const answered = { ...entry, answer: isError ? answer.message : answer, isError };
-    this.entries.set(this.entries.value.map((one) => (one.id === id ? answered : one)));
+    this.entries.value = this.entries.value.map((one) => (one.id === id ? answered : one));
   }
 
   private async answerTo(line: string): Promise<string> {
@@ -62,7 +62,7 @@ export class ConsoleLog {
       throw new Error(`${name} has no use here: each line runs in a session of its own. Use redis-cli.`);
     }
     const reply = await this.api.run(words, this.db.value);
-    if (name === 'SELECT') this.db.set(Number(words[1]));
+    if (name === 'SELECT') this.db.value = Number(words[1]);
     return replyText(reply, REPLIES_TEXT.test(line.trim()));
   }
 }

@@ -1,7 +1,6 @@
 /** A terminal-style console: Tab completes, and the arrow keys recall earlier lines. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Action, ActionDialog } from '../action-dialog.tsx';
-import { useObserved } from '../observable.ts';
 import { type CommandHelp, completionsOf, helpFor } from './command-help.ts';
 import type { ConsoleEntry, ConsoleLog } from './console-log.ts';
 
@@ -11,7 +10,7 @@ const ASKS_FIRST = /^\s*(FLUSHALL|FLUSHDB|SHUTDOWN)\b/i;
 
 /** Shows `log` and runs lines through it. FLUSHALL, FLUSHDB and SHUTDOWN need a confirmation. */
 export function ConsoleView({ log }: { log: ConsoleLog }) {
-  const entries = useObserved(log.entries);
+  const entries = log.entries.value;
   const [action, setAction] = useState<Action | null>(null);
   const end = useRef<HTMLDivElement>(null);
   // Keep the newest line in view.
@@ -65,8 +64,8 @@ interface CommandInputProps {
 }
 
 function CommandInput({ log, entries, onRun }: CommandInputProps) {
-  const help = useObserved(log.help);
-  const db = useObserved(log.db);
+  const help = log.help.value;
+  const db = log.db.value;
   const [line, setLine] = useState('');
   /** The position in the history, counted backwards. 0 is the new line. */
   const [back, setBack] = useState(0);

@@ -2,8 +2,9 @@
  * Finds the keys that need most memory, by asking for the size of each. The server does other work for at least half of
  * the time.
  */
+
+import { signal } from '@preact/signals';
 import type { Bytes } from '../byte-string.ts';
-import { Observable } from '../observable.ts';
 import { CommandError, type ServerApi } from '../server-api.ts';
 import { InfoFields } from '../server-snapshot.ts';
 
@@ -28,7 +29,7 @@ export interface BigKeysState {
 
 /** Searches all databases, and publishes the 20 largest keys in `state`. An error ends up there, too. */
 export class BigKeySearch {
-  readonly state = new Observable<BigKeysState>({ status: 'never', found: [], seen: 0, total: 0, error: null });
+  readonly state = signal<BigKeysState>({ status: 'never', found: [], seen: 0, total: 0, error: null });
   private readonly api: ServerApi;
 
   constructor(api: ServerApi) {
@@ -43,7 +44,7 @@ export class BigKeySearch {
     try {
       const databases = new InfoFields(String(await this.api.run(['INFO', 'keyspace']))).groups('db');
       const total = databases.reduce((sum, [, { keys }]) => sum + keys, 0);
-      this.state.set({ status: 'running', found: [], seen: 0, total, error: null });
+      this.state.value = { status: 'running', found: [], seen: 0, total, error: null };
       for (const [db] of databases) await this.searchDatabase(Number(db));
       if (this.isRunning()) this.change({ status: 'done' });
     } catch (error) {
@@ -56,7 +57,7 @@ export class BigKeySearch {
   }
 
   private change(part: Partial<BigKeysState>): void {
-    this.state.set({ ...this.state.value, ...part });
+    this.state.value = { ...this.state.value, ...part };
   }
 
   private async searchDatabase(db: number): Promise<void> {

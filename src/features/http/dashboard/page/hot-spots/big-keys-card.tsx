@@ -1,13 +1,12 @@
 import { KeyLink } from '../key-link.tsx';
 import { LoadBar } from '../load-bar.tsx';
-import { useObserved } from '../observable.ts';
 import { Refusal } from '../refusal.tsx';
 import { shortBytes, wholeNumber } from '../units.ts';
 import type { BigKeySearch, BigKeysState } from './big-key-search.ts';
 
 /** Shows the progress and the result of `search`, which only the card's button starts. */
 export function BigKeysCard({ search }: { search: BigKeySearch }) {
-  const state = useObserved(search.state);
+  const state = search.state.value;
   const { status, error, found } = state;
   return (
     <section class="card big-keys" aria-labelledby="big-keys">

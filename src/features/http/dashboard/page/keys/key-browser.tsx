@@ -7,7 +7,6 @@ import { type Action, ActionDialog } from '../action-dialog.tsx';
 import type { Bytes } from '../byte-string.ts';
 import { KeyLink } from '../key-link.tsx';
 import type { Session } from '../login-session.ts';
-import { useObserved } from '../observable.ts';
 import { Refusal } from '../refusal.tsx';
 import { shortDuration, wholeNumber } from '../units.ts';
 import { addressOf, type Route } from '../view-route.ts';
@@ -24,7 +23,7 @@ let typing = 0;
 /** Takes the database and the selected key from `route`. The list and its filter are kept in the session. */
 export function KeyBrowser({ session, route }: { session: Session; route: Route }) {
   const { keys } = session;
-  const state = useObserved(keys.state);
+  const state = keys.state.value;
   const { db } = route;
   // Keep a list that is already loaded.
   useEffect(() => {
@@ -96,7 +95,7 @@ function Tools({ isTree, onTree, onAdd }: { isTree: boolean; onTree: (isTree: bo
 }
 
 function Filter({ session, filter }: { session: Session; filter: KeyFilter }) {
-  const { now } = useObserved(session.live.state);
+  const { now } = session.live.state.value;
   const counts = new Map(now?.info.groups('db').map(([db, { keys }]) => [Number(db), keys]));
   const databases = [...new Set([0, filter.db, ...counts.keys()])].sort((a, b) => a - b);
   const find = (part: Partial<KeyFilter>) => void session.keys.find({ ...filter, ...part });

@@ -2,8 +2,9 @@
  * The keys of a database in pages, found with SCAN. A search for rare names passes many keys, but in small steps: other
  * clients' commands run between them.
  */
+
+import { type Signal, signal } from '@preact/signals';
 import { type Bytes, bytesOfText } from '../byte-string.ts';
-import { Observable } from '../observable.ts';
 import type { Command, Reply, ServerApi } from '../server-api.ts';
 
 const PAGE_KEYS = 100;
@@ -40,7 +41,7 @@ const NOTHING = { rows: [], page: 0, hasMore: false, isBusy: false, passed: 0, e
 
 /** Publishes pages of 100 keys in `state`, and errors, too. Each `find` replaces the search before it. */
 export class KeyList {
-  readonly state: Observable<KeyListState>;
+  readonly state: Signal<KeyListState>;
   private readonly api: ServerApi;
   /** Names that SCAN has found, in this order. It can name a key twice. */
   private names = new Set<Bytes>();
@@ -50,14 +51,14 @@ export class KeyList {
 
   constructor(api: ServerApi) {
     this.api = api;
-    this.state = new Observable<KeyListState>({ filter: { db: 0, text: '', type: '' }, ...NOTHING });
+    this.state = signal<KeyListState>({ filter: { db: 0, text: '', type: '' }, ...NOTHING });
   }
 
   async find(filter: KeyFilter): Promise<void> {
     this.search++;
     this.names = new Set();
     this.cursor = '0';
-    this.state.set({ ...NOTHING, filter });
+    this.state.value = { ...NOTHING, filter };
     await this.guard(async () => {
       const { db, text } = filter;
       // A whole name is found at once.
@@ -81,7 +82,7 @@ export class KeyList {
   }
 
   private change(part: Partial<KeyListState>): void {
-    this.state.set({ ...this.state.value, ...part });
+    this.state.value = { ...this.state.value, ...part };
   }
 
   private async guard(work: () => Promise<void>): Promise<void> {

@@ -1,8 +1,9 @@
 /** The keys as a tree of their prefixes. It shows the keys that SCAN has found so far, and the user asks for more. */
+
+import { signal } from '@preact/signals';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { type Bytes, shownBytes, textOfBytes } from '../byte-string.ts';
 import { KeyLink } from '../key-link.tsx';
-import { Observable, useObserved } from '../observable.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
 import { percent, wholeNumber } from '../units.ts';
@@ -25,7 +26,7 @@ interface ScanState {
 }
 
 class NameScan {
-  readonly state = new Observable<ScanState>({ names: [], stage: 'busy', error: null });
+  readonly state = signal<ScanState>({ names: [], stage: 'busy', error: null });
   isStopped = false;
   private readonly api: ServerApi;
   private readonly filter: KeyFilter;
@@ -39,12 +40,12 @@ class NameScan {
   }
 
   async runRound(): Promise<void> {
-    this.state.set({ ...this.state.value, stage: 'busy' });
+    this.state.value = { ...this.state.value, stage: 'busy' };
     try {
       const stage = await this.scan(this.names.size + ROUND_NAMES);
-      this.state.set({ names: [...this.names], stage, error: null });
+      this.state.value = { names: [...this.names], stage, error: null };
     } catch (error) {
-      this.state.set({ ...this.state.value, stage: 'paused', error: error as Error });
+      this.state.value = { ...this.state.value, stage: 'paused', error: error as Error };
     }
   }
 
@@ -74,7 +75,7 @@ interface TreeProps {
 /** A new `filter` object starts the scan again. */
 export function KeyTree({ api, ...tree }: TreeProps & { api: ServerApi }) {
   const scan = useMemo(() => new NameScan(api, tree.filter), [api, tree.filter]);
-  const { names, stage, error } = useObserved(scan.state);
+  const { names, stage, error } = scan.state.value;
   useEffect(() => {
     void scan.runRound();
     return () => {

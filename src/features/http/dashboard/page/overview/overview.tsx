@@ -2,7 +2,6 @@
 import { useState } from 'preact/hooks';
 import type { Sample } from '../../load-sample.ts';
 import type { LiveStats } from '../live-stats.ts';
-import { useObserved } from '../observable.ts';
 import { RANGES, type Range } from '../sample-history.ts';
 import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
 import { percent, shortBytes, shortMicros, shortNumber } from '../units.ts';
@@ -39,7 +38,7 @@ const REMOVED: Line[] = [
 
 /** Shows the charts and cards of `live`, and nothing before its first snapshot. */
 export function Overview({ live }: { live: LiveStats }) {
-  const { now, before } = useObserved(live.state);
+  const { now, before } = live.state.value;
   const [range, setRange] = useState<Range>(RANGES[0]);
   if (now === null) return null;
   return (

@@ -46,9 +46,7 @@ export function TimeChart(props: TimeChartProps) {
     };
   }, []);
 
-  const end = samples.at(-1)?.timeMs;
-  // The samples array can grow in place, so `end` is a dependency too.
-  useEffect(() => chart.current?.setData(columnsOf(lines, samples)), [samples, end, rangeMs]);
+  useEffect(() => chart.current?.setData(columnsOf(lines, samples)), [samples, rangeMs]);
 
   const shown = (pointed === null ? undefined : samples[pointed]) ?? samples.at(-1);
   return (

@@ -1,6 +1,5 @@
 /** Draws the servers around this one: who leads, who copies from whom and how far behind, and who has which slots. */
 import type { Session } from '../login-session.ts';
-import { useObserved } from '../observable.ts';
 import { usePolled } from '../polled-answer.ts';
 import { Refusal } from '../refusal.tsx';
 import type { ServerApi } from '../server-api.ts';
@@ -22,7 +21,7 @@ const CLUSTER_MS = 2000;
 
 /** Draws from the session's latest INFO, and nothing before the first. Only for a cluster does it poll by itself. */
 export function TopologyView({ session }: { session: Session }) {
-  const { now } = useObserved(session.live.state);
+  const { now } = session.live.state.value;
   if (now === null) return null;
   const { info } = now;
   if (info.number('raft_enabled') === 1) return <Picture topology={raftTopology(info)} />;
