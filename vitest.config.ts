@@ -71,7 +71,7 @@ const BEFORE_MERGE = [
   'test/e2e/replication/{replica,roles}.test.ts',
   'test/e2e/search/aggregation.test.ts',
   'test/e2e/server/{any-platform,cached-build,changed-settings,daemon,derived-rights,hostile-arguments,io-backend}.test.ts',
-  'test/e2e/server/{local-secrets,process-start,removed-settings,reply-reader,server-lifecycle,sync-threads}.test.ts',
+  'test/e2e/server/{local-secrets,process-start,reply-reader,server-lifecycle,sync-threads}.test.ts',
   'test/e2e/server/{module-lines,refused-buffers,tls-backends,workers-on-demand}.test.ts',
   'test/e2e/versions/mode-rules.test.ts',
   'test/simulation/cluster/bus-stories.test.ts',

@@ -1,7 +1,6 @@
 /** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
 
 import { isModuleSetting } from './module-lines.ts';
-import { isRemovedSetting } from './removed-settings.ts';
 import type { Setting } from './setting.ts';
 import { missingFeatureOf, valueWords } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
@@ -233,7 +232,7 @@ export function isOnlyChecked(name: string): boolean {
 
 /** Returns true for the name of a setting that CONFIG SET accepts with any value, although it does not exist here. */
 export function isIgnoredName(name: string): boolean {
-  return isRemovedSetting(name) || (isModuleSetting(name) && settingByName(name) === undefined);
+  return isModuleSetting(name) && settingByName(name) === undefined;
 }
 
 /** Returns true if nothing reads this setting, so that a change has no effect. */

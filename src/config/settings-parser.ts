@@ -5,7 +5,6 @@
 import { resolve } from 'node:path';
 import { isModuleSetting, parseModuleLine } from './module-lines.ts';
 import { nearestWord } from './nearest-word.ts';
-import { isRemovedSetting } from './removed-settings.ts';
 import { readSecretFiles } from './secret-files.ts';
 import { missingFeatureOf } from './setting.ts';
 import type { ParseContext, SettingValue } from './settings-codec.ts';
@@ -31,7 +30,7 @@ export interface LoadedSettings {
   values: Map<SettingName, SettingValue>;
   /** Absolute path of the configuration file, or ''. */
   configFile: string;
-  /** What this version ignores: settings with a changed value, those of earlier versions, and lines about modules. */
+  /** What this version ignores: settings with a changed value, and lines about modules. */
   withoutEffect: string[];
   /** The settings that a line names, even with their default value. */
   mentioned: ReadonlySet<SettingName>;
@@ -212,7 +211,7 @@ class Start {
       this.#mentioned.add(setting.name);
       return null;
     }
-    if (isRemovedSetting(name) || (isModuleSetting(name) && rest.length > 0)) {
+    if (isModuleSetting(name) && rest.length > 0) {
       this.#ignored.add(name);
       return null;
     }

@@ -1,10 +1,9 @@
 /**
  * CONFIG REWRITE: computes the new text of the configuration file from the old text and the current values. Comments
  * and order stay. Each setting keeps its lines, with the current value. Changed settings without a line get one at the
- * end. Surplus lines (repeated settings, shorter lists, settings of earlier versions) are removed.
+ * end. Surplus lines (repeated settings, shorter lists) are removed.
  */
 import { isModuleSetting } from './module-lines.ts';
-import { isRemovedSetting } from './removed-settings.ts';
 import type { Setting } from './setting.ts';
 import type { SettingValues } from './settings-store.ts';
 import type { SettingName } from './settings-table.ts';
@@ -40,7 +39,6 @@ function readLine(line: string, lines: string[], linesBySetting: LinesBySetting)
     return;
   }
   const name = splitWords(line)?.[0]?.toLowerCase() ?? '';
-  if (isRemovedSetting(name)) return;
   const setting = settingByName(name);
   if (setting === undefined || setting.keepsLines) {
     const isKnown = setting !== undefined || name === 'include' || name === 'loadmodule' || isModuleSetting(name);

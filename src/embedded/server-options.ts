@@ -4,7 +4,6 @@ import '../features/list.ts';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { isRemovedSetting } from '../config/removed-settings.ts';
 import { readSecretFiles } from '../config/secret-files.ts';
 import { missingFeatureOf, type Setting, valueWords } from '../config/setting.ts';
 import { type ParseContext, Refusal, type SettingValue } from '../config/settings-codec.ts';
@@ -63,7 +62,7 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
   const locations = new Map<SettingName, string[]>();
   for (const given of [DEFAULTS, options])
     for (const [name, value] of Object.entries(given)) {
-      if (value === undefined || isRemovedSetting(name)) continue;
+      if (value === undefined) continue;
       const setting = settingByName(name);
       if (setting === undefined || (given === options && WITHOUT_MEANING.includes(setting.name)))
         throw skeinError('SKEIN_INVALID_OPTION', `There is no setting ${name}`);
@@ -94,8 +93,7 @@ export function settingsOf(options: ServerSettings, inherited: ExplicitSettings 
     throw skeinError('SKEIN_INVALID_OPTION', 'The settings appendonly and save need the setting dir');
   const isImplemented = ({ name, implemented, defaultValue }: Setting<SettingName>): boolean =>
     implemented === true || !locations.has(name) || values.get(name) === defaultValue;
-  const ignored = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
-  const withoutEffect = [...ignored, ...Object.keys(options).filter(isRemovedSetting)];
+  const withoutEffect = SETTINGS.filter((setting) => !isImplemented(setting)).map(({ name }) => name);
   return { values, configFile: '', withoutEffect, mentioned: new Set(locations.keys()), locations };
 }
 

@@ -15,7 +15,6 @@
  */
 import fs from 'node:fs';
 import net from 'node:net';
-import { type } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { changeRights, removeQuietly, systemFiles } from './files.ts';
@@ -140,7 +139,7 @@ function lockByClaim(directory: string, name: string): FileLock | null {
   try {
     // Only a contender that shows no claim gives up. So if several withdraw at once, the last of them goes on.
     for (let attempt = 0; attempt < MAX_ATTEMPTS && !claims.hasRival(); attempt++) {
-      if (claims.show() && !claims.hasRival()) return (lock = claims.excludeEarlierVersions() ? claims : null);
+      if (claims.show() && !claims.hasRival()) return (lock = claims);
       claims.withdraw();
       sleep(random32() % MAX_BACKOFF_MS);
     }
@@ -153,18 +152,16 @@ function lockByClaim(directory: string, name: string): FileLock | null {
 /** The claims on one name, as one contender sees them. */
 class Claims implements FileLock {
   private readonly directory: string;
-  private readonly name: string;
   private readonly prefix: string;
   /** The open directory, which gives short addresses to the sockets in a deep one. */
   private readonly fd: number;
-  private readonly servers: net.Server[] = [];
+  private server: net.Server | null = null;
   /** The file name of the claim that is shown, or ''. */
   private own = '';
   private identity = '';
 
   constructor(directory: string, name: string) {
     this.directory = directory;
-    this.name = name;
     this.prefix = `.skein-${crc32(name).toString(16)}-`;
     this.fd = fs.openSync(directory, 'r');
   }
@@ -206,16 +203,9 @@ class Claims implements FileLock {
     return true;
   }
 
-  /** Takes the abstract socket that is the only lock of earlier versions. Returns false if one of them has it. */
-  excludeEarlierVersions(): boolean {
-    if (type() !== 'Linux') return true;
-    const address = Buffer.from(`\0skein:${fileIdentity(this.directory)}:${this.name}`);
-    return this.listen(address.toString('utf8', 0, MAX_ADDRESS_BYTES));
-  }
-
   withdraw(): void {
-    // The claim goes last, so that its successor finds the abstract socket free.
-    for (const server of this.servers.splice(0).reverse()) server.close();
+    this.server?.close();
+    this.server = null;
     if (this.own !== '') removeQuietly(systemFiles, join(this.directory, this.own));
     this.own = '';
   }
@@ -236,7 +226,7 @@ class Claims implements FileLock {
     server.on('error', () => {});
     // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
     server.listen({ path, exclusive: true });
-    if (server.listening) this.servers.push(server);
+    if (server.listening) this.server = server;
     return server.listening;
   }
 

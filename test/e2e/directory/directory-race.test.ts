@@ -9,7 +9,6 @@ import { CONTAINER, canUnshare, newDirectory, OWN_NETWORK, posingAs } from './su
 
 const OWNER_KILLS = Number(process.env['OWNER_KILLS'] ?? 8);
 const NODE = process.execPath;
-/** No two of them share a network, so the abstract socket of earlier versions decides nothing. */
 const COMMANDS = [
   [NODE],
   ...Array.from({ length: 4 }, () => ['unshare', ...CONTAINER, NODE]),

@@ -1,10 +1,8 @@
 /** Whatever writes the files of a directory holds their lock, and the second one gets a clear refusal. */
 import { execFileSync } from 'node:child_process';
-import { once } from 'node:events';
 import { appendFileSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
-import net from 'node:net';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
@@ -140,18 +138,6 @@ test('the tools leave the files of a running server alone, also a single one', a
     expect(code).toBe(1);
   }
   expect(statSync(increment).size).toBe(size);
-});
-
-test.runIf(process.platform === 'linux')('a server of an earlier version and this one exclude each other', async () => {
-  const directory = newDirectory();
-  const { dev, ino } = statSync(directory, { bigint: true });
-  const listenAsEarlier = () => net.createServer().listen(`\0skein:${dev}:${ino}:appendonlydir`);
-  const earlier = listenAsEarlier();
-  onTestFinished(() => void earlier.close());
-  expect(await refusal(inside(directory, JOURNAL))).toMatch(IN_USE);
-  await once(earlier.close(), 'close');
-  await servers.start(inside(directory, JOURNAL));
-  await expect(once(listenAsEarlier(), 'listening')).rejects.toThrow('EADDRINUSE');
 });
 
 test('a copy of a directory is not locked by the lock that was copied with it', async () => {
