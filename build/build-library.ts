@@ -8,9 +8,7 @@
  *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
  */
 import { globSync, readFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { basename, join } from 'node:path';
-import { gzipSync } from 'node:zlib';
 import { type OutputChunk, type OutputOptions, type Plugin, rolldown } from 'rolldown';
 import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { STEMMER_MODULES } from '../src/features/search/languages/languages.ts';
@@ -116,7 +114,7 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
       if (id.endsWith('load-re2.ts')) return "export const loadRe2 = () => require('re2js');";
       if (id.endsWith('load-cbor.ts'))
         return "import { Tokenizer } from 'cborg'; export const loadCbor = () => ({ Tokenizer });";
-      return id.endsWith('page-source.ts') ? pageLoader(page) : null;
+      return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
     },
     // It uses two globals while it is loaded, which Jest's jsdom does not have.
     transform: (code, id) =>
@@ -126,32 +124,15 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
   };
 }
 
-const pack = (text: string | Buffer): string => gzipSync(text).toString('base64');
-/** This is the code of the function that undoes `pack`. */
-const UNPACK = "((text) => process.getBuiltinModule('node:zlib').gunzipSync(Buffer.from(text, 'base64')).toString())";
-
-/** Returns the code that stands for page-source.ts. The page is packed, because the threads have a copy of it, too. */
-function pageLoader(page: readonly BuiltFile[]): string {
-  return `export const pageSource = async () => JSON.parse(${UNPACK}('${pack(JSON.stringify(page))}'));`;
-}
-
 /**
- * Returns the code that stands for load-stemmer.ts. The stemmers are packed texts: as modules they would add almost a
- * megabyte to the package, and each start would parse them.
+ * Returns the code that replaces load-stemmer.ts. The bundler includes a module only if `require` has a literal
+ * argument. Each stemmer is still initialized on first use.
  */
 function stemmerLoader(): string {
-  const { resolve } = createRequire(import.meta.url);
-  const codeOf = (name: string): Buffer => readFileSync(resolve(`@orama/stemmers/${name}`));
-  const packed = Object.fromEntries([...STEMMER_MODULES.values()].map((name) => [name, pack(codeOf(name))]));
+  const loaders = [...STEMMER_MODULES.values()].map((name) => `${name}: () => require('@orama/stemmers/${name}')`);
   return `/*! @orama/stemmers: Apache-2.0, https://www.apache.org/licenses/LICENSE-2.0 */
-    const PACKED = ${JSON.stringify(packed)};
-    const loaded = {};
-    export function loadStemmer(name) {
-      if (loaded[name] !== undefined) return loaded[name];
-      const members = {};
-      new Function('exports', ${UNPACK}(PACKED[name]))(members);
-      return (loaded[name] = members);
-    }`;
+    const LOADERS = { ${loaders.join(', ')} };
+    export const loadStemmer = (name) => LOADERS[name]();`;
 }
 
 /**

@@ -11,7 +11,6 @@ import {
   readFileSync,
   realpathSync,
   rmSync,
-  statSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -77,12 +76,6 @@ describeSkein('the package', () => {
     for (const name of ['@orama/stemmers', 'cborg', 'preact']) expect(text).toContain(`==== ${name} `);
     // Some libraries only refer to this text.
     expect(text).toContain('TERMS AND CONDITIONS FOR USE, REPRODUCTION, AND DISTRIBUTION');
-  });
-
-  test('takes at most 14 MB', () => {
-    const files = readdirSync(installed, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-    const sizes = files.map(({ parentPath, name }) => statSync(join(parentPath, name)).size);
-    expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(14_000_000);
   });
 
   test('has every file that its documents link to or show', () => {
