@@ -1,6 +1,9 @@
 /**
  * Times as texts, with the directives of strftime and strptime in the C locale. Times are unix seconds, and texts are
  * in UTC.
+ *
+ * d3-time-format is no substitute: its parser accepts out-of-range fields and rejects trailing text, unlike strptime,
+ * and it uses the global Date, which the program around an embedded server may replace.
  */
 import { RealDate } from '../../../env/real-time.ts';
 import { SearchError } from '../search-error.ts';

@@ -46,6 +46,12 @@ describe('an expression', () => {
     ['parsetime("2024-02-29T13:05:09Z", "%FT%TZ")', TIME],
     ['parsetime("2 jan 70", "%d %b %y")', 86_400],
     ['parsetime("2024-13", "%Y-%m")', null],
+    ['parsetime("2024-01-45", "%F")', null],
+    ['parsetime("2024 25:00", "%Y %R")', null],
+    ['parsetime("1970-01-02T13:05", "%F")', 86_400],
+    ['parsetime("2  January 70", "%d %b %y")', 86_400],
+    ['parsetime("2 Jan 70", "%d %B %y")', 86_400],
+    ['timefmt(@t * 1000, "%Y")', '56132'],
     [
       'format("%s %s %s %s %s", year(@t), monthofyear(@t), dayofmonth(@t), dayofweek(@t), dayofyear(@t))',
       '2024 1 29 4 59',
