@@ -97,7 +97,6 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   // Known gap: the library copies the calls of its own program, and their replies.
   'src/embedded/adapters/connection-stream.ts': 1,
   'src/embedded/adapters/pipe-links.ts': 1,
-  'src/embedded/attach/blocking-connection.ts': 1,
   'src/embedded/attach/served-thread.ts': 1,
   'src/embedded/attach/server-link.ts': 1,
   'src/embedded/db/local-runner.ts': 1,

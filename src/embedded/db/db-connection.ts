@@ -1,10 +1,9 @@
 /** One connection of `db.async`. */
 
-import { ReceivedBytes } from '../../resp/received-bytes.ts';
-import { ReplyScanner } from '../../resp/reply-end.ts';
+import { ReplySplitter } from '../../resp/reply-splitter.ts';
 import { type CodedError, skeinError } from '../errors.ts';
 import type { LeasedConnection, PushReceiver } from './command-runner.ts';
-import { replyValue } from './reply-values.ts';
+import { replyValue, withCause } from './reply-values.ts';
 import type { Request } from './request.ts';
 
 const PUSH = '>'.charCodeAt(0);
@@ -42,8 +41,7 @@ export class DbConnection implements LeasedConnection {
   isClosed = false;
   private readonly stream: ByteStream;
   private readonly closedError: () => Error;
-  private readonly scanner = new ReplyScanner();
-  private readonly input = new ReceivedBytes();
+  private readonly input = new ReplySplitter();
   private first: Pending | null = null;
   private last: Pending | null = null;
   private receiver: PushReceiver | null = null;
@@ -120,13 +118,7 @@ export class DbConnection implements LeasedConnection {
     } catch (error) {
       return this.end(error as Error);
     }
-    while (input.length > 0 && !this.isClosed) {
-      const { buf, start } = input;
-      const end = this.scanner.scan(buf, start, buf.length);
-      if (end < 0) return;
-      input.skip(end - start);
-      this.onReply(buf, start, end);
-    }
+    while (!this.isClosed && input.next()) this.onReply(input.buf, input.start, input.end);
   }
 
   private onReply(buf: Buffer, start: number, end: number): void {
@@ -161,9 +153,4 @@ export class DbConnection implements LeasedConnection {
     for (; this.first !== null; this.first = this.first.next) this.first.reject(error);
     this.receiver?.onClosed(error as Error);
   }
-}
-
-/** Adds to the EXECABORT of a transaction the error of the command that was refused. */
-export function withCause(error: Error, cause: unknown): Error {
-  return cause === undefined ? error : Object.assign(error, { cause });
 }

@@ -59,6 +59,33 @@ export function replyValue(buf: Buffer, start: number, wantsBuffers: boolean): u
   return value;
 }
 
+/**
+ * Decodes the last reply of a request like `replyValue`. `firstError` is the first error among the earlier replies of
+ * that request. It becomes the `cause` of a thrown error, so that EXECABORT shows which command was rejected.
+ */
+export function requestResult(reply: Buffer, wantsBuffers: boolean, firstError?: Buffer): unknown {
+  try {
+    return replyValue(reply, 0, wantsBuffers);
+  } catch (error) {
+    throw withCause(error as Error, firstError && replyError(errorText(firstError)));
+  }
+}
+
+/** Sets the `cause` of `error`, unless `cause` is undefined, and returns `error`. */
+export function withCause(error: Error, cause: unknown): Error {
+  return cause === undefined ? error : Object.assign(error, { cause });
+}
+
+/** Returns true for an error reply. */
+export function isFailure(reply: Buffer): boolean {
+  return reply[0] === MINUS;
+}
+
+/** Returns the text of an error reply, or '' for any other reply. */
+export function errorText(reply: Buffer): string {
+  return isFailure(reply) ? reply.toString('utf8', 1, reply.length - 2) : '';
+}
+
 function readValue(buf: Buffer, wantsBuffers: boolean): unknown {
   const type = buf[pos++];
   if (type === DOLLAR) return readString(buf, 0, wantsBuffers);

@@ -11,9 +11,9 @@
  *
  * Invariant 1: number 1 of a session only begins it. So a request whose record is gone is refused, and not run again.
  */
-import { NO_SESSION, OTHER_REQUEST } from '../../engine/dispatch/modes/once-record.ts';
+import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
 import { type ServerLink, serverClosed } from '../attach/server-link.ts';
-import { replyValue } from '../db/reply-values.ts';
+import { errorText, isFailure, replyValue } from '../db/reply-values.ts';
 import { Request } from '../db/request.ts';
 import { replyError, skeinError } from '../errors.ts';
 import { EXEC, MULTI, type Outgoing } from './outgoing.ts';
@@ -34,19 +34,18 @@ export interface DeliveryListener extends WireListener {
 /** A request that ends every server it reaches must not go on to the end of all processes. */
 const MAX_SENDINGS = 6;
 const MAX_PREPARATIONS = 30;
-const MINUS = '-'.charCodeAt(0);
 /** The link thread takes any first bytes of a channel as the wish for a connection. */
 const KNOCK = Buffer.from('\n');
 const NIL = Buffer.from('_\r\n');
 
-/** Returns true for an error reply. */
-export function isFailure(reply: Buffer): boolean {
-  return reply[0] === MINUS;
+/** Returns true if the reply is no error, or an error with one of these codes. */
+function isSuccessOr(reply: Buffer, ...codes: string[]): boolean {
+  return !isFailure(reply) || codes.includes(errorCode(reply));
 }
 
-/** Returns the text of an error reply, or '' for any other reply. */
-export function errorText(reply: Buffer): string {
-  return isFailure(reply) ? reply.toString('utf8', 1, reply.length - 2) : '';
+/** Returns the first word of an error reply, or '' for any other reply. */
+function errorCode(reply: Buffer): string {
+  return errorText(reply).split(' ', 1)[0];
 }
 
 /** The state of one connection across take-overs. After a delivery that was given up, `disconnect` must be called. */
@@ -128,6 +127,7 @@ export class Deliveries {
     this.mayHaveRun = true;
     const replies = yield* this.exchange(bytes, request.frames + 1);
     if (replies === null) return this.wire!.wasDismissed ? null : yield* this.recover(request, head, bytes);
+    // The code is not enough here: a script may write, then return its own NOSESSION error, and must not run again.
     if (errorText(replies.at(-1)!) !== NO_SESSION) return replies;
     this.hasSession = false;
     if (request.watching === 'checks' && this.watch === 'held') this.watch = 'lost';
@@ -136,14 +136,14 @@ export class Deliveries {
 
   /** Returns the stored replies of a request that an earlier owner has run, or null if none has. */
   private *recover({ db, frames }: Outgoing, head: Buffer, bytes: Buffer): Steps<Buffer[] | null> {
-    const question = errorText((yield* this.askNextOwner(db, Buffer.concat([head, MULTI, EXEC]), 3))[2]);
-    if (question === '') return null;
-    if (question !== OTHER_REQUEST) throw unknownOutcome('The call may have run', question);
+    const probe = (yield* this.askNextOwner(db, Buffer.concat([head, MULTI, EXEC]), 3))[2];
+    if (!isFailure(probe)) return null;
+    if (errorCode(probe) !== 'SEQCONFLICT') throw unknownOutcome('The call may have run', errorText(probe));
     const replies = yield* this.askNextOwner(db, bytes, frames + 1);
-    const failure = errorText(replies.at(-1)!);
+    const result = replies.at(-1)!;
     // Any other error may be a refusal of this attempt, and not the stored reply.
-    if (failure === '' || /^(ERR|WRONGTYPE) /.test(failure)) return replies;
-    throw unknownOutcome('The call has run, but its reply cannot be had', failure);
+    if (isSuccessOr(result, 'ERR', 'WRONGTYPE')) return replies;
+    throw unknownOutcome('The call has run, but its reply cannot be had', errorText(result));
   }
 
   private *askNextOwner(db: number, bytes: Buffer, count: number): Steps<Buffer[]> {
@@ -190,8 +190,7 @@ export class Deliveries {
     const replies = yield* this.exchange(Buffer.concat([this.onceCommand(1), MULTI, EXEC]), 3);
     if (replies === null) return true;
     // These two errors show that the record is there.
-    const isFine = (text: string): boolean => text === '' || text === OTHER_REQUEST || text.startsWith('OLDSEQ ');
-    return (this.hasSession = replies.map(errorText).every(isFine));
+    return (this.hasSession = replies.every((reply) => isSuccessOr(reply, 'SEQCONFLICT', 'OLDSEQ')));
   }
 
   private onceCommand(number: number): Buffer {

@@ -9,11 +9,10 @@ import { replyEnd } from '../../resp/reply-end.ts';
 import type { ServerLink } from '../attach/server-link.ts';
 import type { PushReceiver } from '../db/command-runner.ts';
 import type { PooledConnection } from '../db/connection-pool.ts';
-import { withCause } from '../db/db-connection.ts';
-import { replyValue } from '../db/reply-values.ts';
+import { errorText, isFailure, replyValue, requestResult } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { replyError, skeinError } from '../errors.ts';
-import { Deliveries, errorText, isFailure, type OnceSession, type Steps } from './deliveries.ts';
+import { Deliveries, type OnceSession, type Steps } from './deliveries.ts';
 import { type Pulse, TICK_MS } from './link-data.ts';
 import { combined, mayShareTrip, type Outgoing, outgoingOf } from './outgoing.ts';
 
@@ -247,8 +246,8 @@ function goTogether(a: Call, b: Call): boolean {
 /** `refusal` is the reply to a command that has made its transaction fail. */
 function settle(call: Call, reply: Buffer, refusal?: Buffer): void {
   try {
-    call.resolve(replyValue(reply, 0, call.wantsBuffers));
+    call.resolve(requestResult(reply, call.wantsBuffers, refusal));
   } catch (error) {
-    call.reject(withCause(error as Error, refusal && replyError(errorText(refusal))));
+    call.reject(error);
   }
 }

@@ -1,8 +1,7 @@
 /** One `db` connection to one owner, as the program's thread sees it. */
 
 import { isGranted } from '../../../native-free-shm/system-room.ts';
-import { ReceivedBytes } from '../../resp/received-bytes.ts';
-import { ReplyScanner } from '../../resp/reply-end.ts';
+import { ReplySplitter } from '../../resp/reply-splitter.ts';
 import type { ByteStream } from '../db/db-connection.ts';
 import { FAREWELL } from './door-messages.ts';
 
@@ -15,7 +14,7 @@ export interface WireListener {
   onChange(): void;
 }
 
-/** Cuts the bytes of a stream into replies. It uses no promise, because a synchronous call may be waiting. */
+/** Queues the replies of a stream undecoded. It uses no promise, because a synchronous call may be waiting. */
 export class Wire {
   /** The whole replies that nobody has taken yet. */
   readonly replies: Buffer[] = [];
@@ -24,8 +23,7 @@ export class Wire {
   wasDismissed = false;
   private readonly stream: ByteStream;
   private readonly listener: WireListener;
-  private readonly scanner = new ReplyScanner();
-  private readonly input = new ReceivedBytes();
+  private readonly input = new ReplySplitter();
 
   constructor(stream: ByteStream, listener: WireListener) {
     this.stream = stream;
@@ -50,12 +48,8 @@ export class Wire {
   private onBytes(bytes: Buffer): void {
     const { input } = this;
     if (!isGranted(() => input.add(bytes))) return this.close();
-    while (input.length > 0 && !this.isClosed) {
-      const { buf, start } = input;
-      const end = this.scanner.scan(buf, start, buf.length);
-      if (end < 0) break;
-      input.skip(end - start);
-      const reply = buf.subarray(start, end);
+    while (!this.isClosed && input.next()) {
+      const reply = input.current();
       if (reply[0] === PUSH && reply.equals(FAREWELL)) this.wasDismissed = true;
       else if (reply[0] !== PUSH || !this.listener.onPush(reply)) this.replies.push(reply);
     }

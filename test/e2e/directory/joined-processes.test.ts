@@ -62,6 +62,15 @@ describe('a process that joins', () => {
       await expect(refused()).rejects.toThrow('opened the directory first');
   });
 
+  test('does not repeat a script whose own error has a code of CLIENT ONCE', async () => {
+    const { db } = await pair();
+    const script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])";
+    for (const code of ['NOSESSION', 'SEQCONFLICT', 'OLDSEQ']) {
+      expect(() => db.call('EVAL', script, 1, code, `${code} from the script`)).toThrow(`${code} from the script`);
+      expect(db.get(code)).toBe('1');
+    }
+  });
+
   test('runs its promises in order, each with an answer of its own, and before close()', async () => {
     const { owner, server, db } = await pair();
     db.set('text', 'x');

@@ -32,7 +32,7 @@ describe('CLIENT ONCE', () => {
 
   test.each([
     ['CLIENT ONCE s 4; INCR other', 'OLDSEQ'],
-    ['CLIENT ONCE s 5; DECR k', 'ERR The session has run another'],
+    ['CLIENT ONCE s 5; DECR k', 'SEQCONFLICT'],
     ['CLIENT ONCE t 2; INCR k', 'NOSESSION'],
     ['HELLO 3; CLIENT ONCE s 5; INCR k', 'NOREPLY'],
     ['CLIENT ONCE s 0; INCR k', 'ERR The request has not run'],

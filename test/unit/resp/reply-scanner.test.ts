@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ReplyScanner } from '../../../src/resp/reply-end.ts';
+import { ReplySplitter } from '../../../src/resp/reply-splitter.ts';
 
 const REPLIES = [
   ...['+OK', '-ERR 12', ':-3', '_', '$-1', '*-1', '*0', '$0\r\n', '$6\r\n\r\n*1\r\n', '=5\r\ntxt:a'],
@@ -19,5 +20,19 @@ test('finds the same replies in pieces of any size', () => {
       }
     }
     expect(found).toEqual(REPLIES);
+  }
+});
+
+test('ReplySplitter returns replies that stay valid, for chunks of any size', () => {
+  const buf = Buffer.from(REPLIES.join(''));
+  for (let size = 1; size <= buf.length; size++) {
+    const splitter = new ReplySplitter();
+    const found: Buffer[] = [];
+    for (let pos = 0; pos < buf.length; pos += size) {
+      splitter.add(buf.subarray(pos, pos + size));
+      while (splitter.next()) found.push(splitter.current());
+    }
+    expect(found.map(String)).toEqual(REPLIES);
+    expect(splitter.buf).toHaveLength(0);
   }
 });

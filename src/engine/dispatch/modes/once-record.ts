@@ -22,7 +22,7 @@ import { scriptSha } from '../../scripting/script-sha.ts';
 
 export const NO_SESSION = 'NOSESSION The session has lapsed or never began. A session begins with number 1';
 const OLD_NUMBER = 'OLDSEQ The session has run a request with a higher number';
-export const OTHER_REQUEST = 'ERR The session has run another request with this number';
+const OTHER_REQUEST = 'SEQCONFLICT The session has run another request with this number';
 const OTHER_PROTOCOL = 'NOREPLY The request has run, and its reply is kept in the other protocol';
 const REPLY_NOT_KEPT = Buffer.from('-NOREPLY The request has run, but its reply was not kept\r\n');
 const ONLY_READS = 'NOPERM CLIENT ONCE stores a key, and this user may write none';
