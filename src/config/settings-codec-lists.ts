@@ -203,7 +203,7 @@ export class ShardPoliciesCodec extends WordsCodec {
 }
 
 /** Parses a value of shard-appendfsync: shard number → policy. */
-function shardPolicies(value: string): Map<number, string> {
+export function shardPolicies(value: string): Map<number, string> {
   const policies = new Map<number, string>();
   if (value === '') return policies;
   const words = value.split(' ');

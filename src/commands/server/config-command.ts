@@ -13,11 +13,12 @@ import {
 import { DEFAULT_USER, passwordRules } from '../../engine/acl/users.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isLocal } from '../../engine/api/session/local-client.ts';
-import type { Session } from '../../engine/api/session/session.ts';
+import type { ServerContext, Session } from '../../engine/api/session/session.ts';
 import { NOT_IN_TRANSACTION } from '../../engine/api/session/user-keeper.ts';
 import { COUNTER_NAMES, KEPT_COUNTERS } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { unknownShardError } from '../../storage/journal/journal-policies.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { usageConflict } from './key-usage-setting.ts';
 
@@ -61,7 +62,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
       if (keeper !== undefined && names.includes('requirepass')) return null;
       // Conflicts are checked here and not with the effects, because a transaction has the effects only after its
       // reply.
-      const conflict = settingsConflict(settings) ?? usageConflict(settings);
+      const conflict = findConflict(session.server);
       if (conflict !== null) return conflict;
       const historyError = names.includes('history-rule')
         ? users.protectHistories(settings.text('history-rule'))
@@ -84,6 +85,15 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
     const rules = passwordRules(pairs[given.indexOf('requirepass')][1]);
     keeper.change(session, { kind: 'set', name: DEFAULT_USER, rules }, undoAll);
   } else if (!isAnsweredLater) reply.ok();
+}
+
+/** Returns why the stored settings conflict with each other or with the data set, or null. */
+function findConflict({ settings, shards }: ServerContext): string | null {
+  return (
+    settingsConflict(settings) ??
+    usageConflict(settings) ??
+    unknownShardError(settings.text('shard-appendfsync'), shards)
+  );
 }
 
 export function configResetstat(session: Session, _args: Args, reply: ReplyWriter): void {

@@ -26,6 +26,7 @@ import type { Host } from '../../env/host.ts';
 import { coreUseMeter } from '../../env/idle-cores.ts';
 import { randomHex } from '../../env/random.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
+import { unknownShardError } from '../../storage/journal/journal-policies.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
 import { NOTICES, SocketPassage, socketWay } from '../net/passage/socket-passage.ts';
@@ -142,6 +143,8 @@ export class Acceptor {
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host, dataMode));
     const wanted = settings.number('shards');
     const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
+    const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
+    if (policyError !== null) startup.fatal(policyError);
     this.firstWorkers = workerLinks;
     const memory = (this.memory = startup.step('The shared memory cannot be reserved', () =>
       createProcessMemory(
