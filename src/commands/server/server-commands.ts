@@ -33,6 +33,7 @@ import { CONFIG_HELP, configGetCommand, configResetstat, configRewrite, configSe
 import { dbsize, flushall, flushdb, swapdb } from './flush.ts';
 import { helpCommand } from './help-command.ts';
 import { info } from './info-command.ts';
+import { keyShard } from './key-shard.ts';
 import { MEMORY_HELP, memoryUsage } from './memory-command.ts';
 import { memoryDoctor, memoryMallocStats, memoryPurge, memoryStats } from './memory-report.ts';
 import { bgsave, lastsave, lolwut, shutdown, time } from './server-state.ts';
@@ -190,6 +191,15 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     arguments: [optional(several(text('section')))],
     tips: REPORT_TIPS,
     session: info,
+  }),
+  // The command is refused during loading, because the journals get their policies only afterwards.
+  command('keyshard', 'skein 0.1.0', 2, ['stale'], [], {
+    summary: 'Returns the hash slot, shard and fsync policy of a key on this server.',
+    complexity: 'O(1)',
+    acl: ['dangerous'],
+    arguments: [text('key')],
+    tips: NONDETERMINISTIC,
+    session: keyShard,
   }),
   container('server', 'config', '2.0.0', 'Container of commands about settings.', CONFIG_SUBCOMMANDS),
   command('command', '2.8.13', -1, ANY_STATE, [], {

@@ -8,6 +8,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
 import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
+import type { Policy } from '../../storage/journal/journal-memory.ts';
 import type { ClientRecords } from './client-records.ts';
 import type { CommandStats } from './command-stats.ts';
 import type { ErrorStats } from './error-stats.ts';
@@ -46,13 +47,16 @@ export interface InfoSpace {
   readonly slots?: { readonly bytes: number } | null;
 }
 
-/** Positions in a shard's journal. */
+/** The policy, positions and sync statistics of a shard's journal. */
 export interface InfoJournal {
   readonly enabled: boolean;
+  readonly policy: Policy;
   head(): number;
   written(): number;
   durable(): number;
   fileBytes(): number;
+  syncs(): number;
+  syncMs(): number;
 }
 
 /**

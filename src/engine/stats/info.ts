@@ -8,6 +8,7 @@ import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import { SKEIN_VERSION } from '../../config/version.ts';
 import { pageDiscarder } from '../../env/page-advice.ts';
+import { POLICY_NAMES } from '../../storage/journal/journal-memory.ts';
 import { CLIENT_FLAG } from './client-records.ts';
 import { healthSection } from './health.ts';
 import { InfoFields } from './info-fields.ts';
@@ -444,7 +445,9 @@ function shards(source: InfoSource, fields: InfoFields): void {
     const positions = journal.enabled
       ? `,journal_head=${journal.head()},journal_written=${journal.written()},journal_safe=${journal.durable()}`
       : '';
-    fields.add(`shard${shard}`, `${load}${positions},owner=${source.owners.ofShard[shard]}`);
+    const syncMicros = Math.round(journal.syncMs() * 1000);
+    const fsync = `fsync=${POLICY_NAMES[journal.policy]},fsyncs=${journal.syncs()},fsync_usec=${syncMicros}`;
+    fields.add(`shard${shard}`, `${load}${positions},owner=${source.owners.ofShard[shard]},${fsync}`);
   });
 }
 

@@ -7,6 +7,7 @@ import type { ServerContext } from '../../engine/api/session/session.ts';
 import { infoCommands } from '../../engine/api/spec/info-commands.ts';
 import { infoText } from '../../engine/stats/info.ts';
 import { unixMsOf } from '../../engine/stats/info-source.ts';
+import { POLICY_NAMES } from '../../storage/journal/journal-memory.ts';
 import type { Figures } from './command-connection.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
@@ -64,6 +65,11 @@ export interface ShardStats {
   journalWritten: number;
   journalDurable: number;
   fileBytes: number;
+  /** The fsync policy: always, everysec, no, or none without a journal. */
+  fsync: string;
+  /** The number of syncs since the server started, and their total duration. */
+  syncs: number;
+  syncMs: number;
 }
 
 /**
@@ -83,5 +89,8 @@ export function shardStats(server: ServerContext, shard: number): ShardStats {
     journalWritten: journal.written(),
     journalDurable: journal.durable(),
     fileBytes: journal.fileBytes(),
+    fsync: POLICY_NAMES[journal.policy],
+    syncs: journal.syncs(),
+    syncMs: journal.syncMs(),
   };
 }

@@ -78,6 +78,7 @@ export function workerContext(
       monotonicMs,
     ),
     spaces: access.spaces,
+    shardOfSlot: access.shardOfSlot,
     journals: durability.journals,
     replication: worker.replication,
     topology: openTopology(start.topology),

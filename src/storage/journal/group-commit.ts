@@ -244,6 +244,11 @@ export class GroupCommit {
     this.statistic(SYNC_STATISTIC.syncs, fds.length);
     this.statistic(SYNC_STATISTIC.commits, 1);
     this.statistic(SYNC_STATISTIC.syncMs, took);
+    // Each shard is charged the full duration, because none is durable before all syncs have ended (Invariant 2).
+    for (const shard of shards) {
+      this.f64[this.words[shard].syncs]++;
+      this.f64[this.words[shard].syncMs] += took;
+    }
     const at = GLOBAL.statistics;
     this.f64[at + SYNC_STATISTIC.lastSyncMs] = took;
     if (took > this.f64[at + SYNC_STATISTIC.longestSyncMs]) this.f64[at + SYNC_STATISTIC.longestSyncMs] = took;

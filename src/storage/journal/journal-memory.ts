@@ -117,6 +117,8 @@ export const JOURNAL_STATE = {
 /** When a journal is synced (appendfsync). With `no` the kernel decides; with `none` the shard has no journal. */
 export const POLICY = { none: 0, no: 1, everysec: 2, always: 3 } as const;
 export type Policy = (typeof POLICY)[keyof typeof POLICY];
+/** The name of each policy, indexed by its value. */
+export const POLICY_NAMES: readonly string[] = Object.keys(POLICY);
 
 /** Byte offsets in the area of a shard. */
 const SHARD_BYTE = {
@@ -147,6 +149,8 @@ const SHARD_BYTE = {
   synced: 200,
   syncingSince: 208,
   durableBytes: 216,
+  syncs: 224,
+  syncMs: 232,
   // This changes rarely.
   policy: 256,
   // It is 1 if the next group commit must sync this shard, also with the policy `everysec` or `no`.
@@ -279,6 +283,8 @@ export class JournalWords implements ChainWords {
   readonly batches: number;
   readonly syncingSince: number;
   readonly durableBytes: number;
+  readonly syncs: number;
+  readonly syncMs: number;
   readonly parts: number;
   // BigInt64
   readonly written: number;
@@ -317,6 +323,8 @@ export class JournalWords implements ChainWords {
     this.batches = long(SHARD_BYTE.batches);
     this.syncingSince = long(SHARD_BYTE.syncingSince);
     this.durableBytes = long(SHARD_BYTE.durableBytes);
+    this.syncs = long(SHARD_BYTE.syncs);
+    this.syncMs = long(SHARD_BYTE.syncMs);
     this.parts = long(DATA_OFFSET);
     this.written = long(SHARD_BYTE.written);
     this.lastPart = long(SHARD_BYTE.lastPart);

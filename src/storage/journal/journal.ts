@@ -273,6 +273,16 @@ export class Journal extends RecordLog {
     return this.f64[this.words.fileBytes];
   }
 
+  /** Returns how many group commits have synced this shard since the server started, also through the commit log. */
+  syncs(): number {
+    return this.f64[this.words.syncs];
+  }
+
+  /** Returns the total time that those group commits spent in fsync, in ms. */
+  syncMs(): number {
+    return this.f64[this.words.syncMs];
+  }
+
   /** Returns the number of batches written since the start. */
   batches(): number {
     return this.f64[this.words.batches];

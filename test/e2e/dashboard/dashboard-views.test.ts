@@ -40,6 +40,13 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     expect(await page.getByRole('region', { name: 'Shards' }).getByRole('row').count()).toBe(3);
     expect(Number(await figure(page, 'Shards').textContent())).toBeGreaterThanOrEqual(1);
     expect(await page.getByRole('region', { name: 'Busiest commands' }).textContent()).toContain('SET');
+    await client.must('CONFIG', 'SET', 'shard-appendfsync', '1 always');
+    await waitUntil('the policy and sync time of each shard', async () => {
+      await client.must('MSET', 'key:0', 'x', 'key:2', 'x');
+      const rows = await page.getByRole('region', { name: 'Fsync by shard' }).getByRole('row').allTextContents();
+      return /^0everysec/.test(rows[1]) && /^1always[\d.]+\s[µm]?s/.test(rows[2]);
+    });
+    await client.must('CONFIG', 'SET', 'shard-appendfsync', '');
     // On a busy machine the card can say "slow disk" for a while.
     await waitUntil('the state of the journal', async () =>
       /Journal on/.test((await page.getByRole('region', { name: 'Persistence' }).textContent()) ?? ''),

@@ -13,6 +13,7 @@ test('all members use the rules of the first: `everysec` needs no majority, `non
   await group.untilApplied();
   expect(await ask(second, 'CONFIG', 'GET', 'durability-rule')).toContain('cache:* none fast:* everysec');
   expect(await ask(second, 'CONFIG', 'SET', 'durability-rule', '')).toBeInstanceOf(ReplyError);
+  expect(String(await ask(second, 'KEYSHARD', 'fast:a'))).toContain('shard-fsync,always,fsync,everysec');
   await ask(first, 'SET', 'plain', 1);
   second.signal('SIGSTOP');
   const client = await first.connect();

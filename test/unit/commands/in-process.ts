@@ -56,7 +56,7 @@ import { createReplicationMemory } from '../../../src/storage/backlog/replicatio
 import { StreamLog } from '../../../src/storage/backlog/stream-log.ts';
 import { DiskWaits } from '../../../src/storage/journal/disk-waits.ts';
 import type { Journal } from '../../../src/storage/journal/journal.ts';
-import { createJournalMemory } from '../../../src/storage/journal/journal-memory.ts';
+import { createJournalMemory, POLICY, type Policy } from '../../../src/storage/journal/journal-memory.ts';
 import { SLOTS } from '../../../src/storage/keyspace/slot.ts';
 import { lifetimeOf } from '../../../src/storage/shard/lifetimes.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
@@ -117,6 +117,15 @@ class RecordingJournal {
     this.enabled = enabled;
     this.shard = shard;
     this.log = log;
+  }
+  get policy(): Policy {
+    return this.enabled ? POLICY.no : POLICY.none;
+  }
+  syncs(): number {
+    return 0;
+  }
+  syncMs(): number {
+    return 0;
   }
   begin(): void {
     this.staged = [];
@@ -345,6 +354,7 @@ export class InProcess {
       sizeLogs: new SizeLogs(slowLog, slowLog, this.settings, () => this.nowMs),
       hotKeys: new HotKeys(createHotKeys(1), 0, this.settings, new HalfSipHash(1, 2), () => this.nowMs),
       spaces: access.spaces,
+      shardOfSlot: access.shardOfSlot,
       journals,
       replication,
       saves: new Float64Array(createSaveState(this.nowMs)),

@@ -89,6 +89,13 @@ describe('createServer', () => {
     await expect(createServer({ port })).rejects.toThrow(`Failed listening on port ${port}`);
   });
 
+  test('rejects an fsync policy for a shard that does not exist, and creates no data set', async () => {
+    const options = { dir: directory(), 'shard-appendfsync': '2 always' };
+    await expect(createServer({ ...options, shards: 2 })).rejects.toThrow('names shard 2');
+    const server = await start({ ...options, shards: 3 });
+    expect(await connect(server.url).info('shards')).toMatch(/^shard2:.*,fsync=always,/m);
+  });
+
   test('persists data in `dir` with appendonly', async () => {
     const dir = directory();
     const first = await start({ dir, appendonly: true });

@@ -60,6 +60,8 @@ export interface ServerContext extends InfoSource {
   readonly hotKeys: HotKeys;
   /** The keyspace of each shard. Without a latch, only counts and sizes may be read. */
   readonly spaces: readonly Keyspace[];
+  /** The shard number of each hash slot. */
+  readonly shardOfSlot: Uint8Array;
   readonly journals: readonly Journal[];
   readonly scripting: ScriptRuntime;
   readonly snapshotMemory: SnapshotMemoryGauge;

@@ -79,6 +79,10 @@ function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
   shard('journal_unsynced_bytes', 'gauge', 'Bytes of its journal that are not on stable storage yet.', (one) => {
     return one.journalHead - one.journalDurable;
   });
+  shard('fsyncs_total', 'counter', 'Group commits that synced the shard.', ({ syncs }) => syncs);
+  shard('fsync_seconds_total', 'counter', 'Time spent in syncs of the shard.', ({ syncMs }) => syncMs / 1000);
+  metrics.begin('skein_shard_fsync_policy', 'gauge', 'The fsync policy of the shard, as a label.');
+  for (const one of shards) metrics.sample('skein_shard_fsync_policy', { shard: one.shard, policy: one.fsync }, 1);
   const { snapshotMemory, counters } = server;
   metrics.single('skein_snapshot_memory_limit_bytes', 'gauge', 'See snapshot-memory.', snapshotMemory.boundBytes());
   const waited = counters.sum('throttledWrites');

@@ -41,6 +41,10 @@ export interface ShardRate {
   readonly latchWaits: number;
   /** Bytes of the journal that are not on stable storage. */
   readonly unsynced: number;
+  /** The fsync policy. */
+  readonly fsync: string;
+  /** The mean duration of a sync, or null if the shard was not synced. */
+  readonly syncMicros: number | null;
 }
 
 /** Returns one entry per shard, by its number. Sizes are those of `now`, and rates are means since `before`. */
@@ -48,12 +52,15 @@ export function shardRates(before: ServerSnapshot, now: ServerSnapshot): ShardRa
   const seconds = secondsBetween(before, now);
   return now.shards.map((shard, i) => {
     const earlier = before.shards[i] ?? shard;
+    const syncs = grownBy(earlier.syncs, shard.syncs);
     return {
       keys: shard.keys,
       bytes: shard.bytes,
       load: Math.min(1, grownBy(earlier.busyMicros, shard.busyMicros) / seconds / 1e6),
       latchWaits: grownBy(earlier.latchWaits, shard.latchWaits) / seconds,
       unsynced: Math.max(0, shard.journalHead - shard.journalDurable),
+      fsync: shard.fsync,
+      syncMicros: syncs === 0 ? null : (1000 * grownBy(earlier.syncMs, shard.syncMs)) / syncs,
     };
   });
 }

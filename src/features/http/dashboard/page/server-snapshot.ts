@@ -13,6 +13,11 @@ export interface ShardStats {
   readonly journalHead: number;
   readonly journalWritten: number;
   readonly journalDurable: number;
+  /** The fsync policy: always, everysec, no, or none without a journal. */
+  readonly fsync: string;
+  /** The number of syncs since the server started, and their total duration. */
+  readonly syncs: number;
+  readonly syncMs: number;
 }
 
 export interface WorkerStats {

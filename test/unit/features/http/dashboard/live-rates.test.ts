@@ -78,7 +78,7 @@ describe('rates between two snapshots', () => {
     expect(commandRates(snapshot(0, []), now)).toMatchObject([{ name: 'GET', calls: 7, meanMicros: 2 }]);
   });
 
-  test('shard stats include the journal bytes that are not synced yet', () => {
+  test('shard stats include the unsynced bytes and the mean sync time', () => {
     const shard = {
       keys: 1,
       bytes: 2,
@@ -87,10 +87,23 @@ describe('rates between two snapshots', () => {
       journalHead: 9,
       journalWritten: 9,
       journalDurable: 4,
+      fsync: 'always',
+      syncs: 10,
+      syncMs: 100,
     };
-    const later = { ...shard, latchWaits: 30, busyMicros: 500_000 };
+    const later = { ...shard, latchWaits: 30, busyMicros: 500_000, syncs: 14, syncMs: 102 };
     const [rates] = shardRates(snapshot(0, [], { shards: [shard] }), snapshot(2, [], { shards: [later] }));
-    expect(rates).toEqual({ keys: 1, bytes: 2, load: 0.25, latchWaits: 15, unsynced: 5 });
+    expect(rates).toEqual({
+      keys: 1,
+      bytes: 2,
+      load: 0.25,
+      latchWaits: 15,
+      unsynced: 5,
+      fsync: 'always',
+      syncMicros: 500,
+    });
+    const idle = snapshot(0, [], { shards: [shard] });
+    expect(shardRates(idle, idle)[0].syncMicros).toBeNull();
   });
 
   test('latch figures are those of the time between, and an idle server has no commands per hold', () => {

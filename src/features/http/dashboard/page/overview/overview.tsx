@@ -11,7 +11,7 @@ import { ErrorsCard } from './errors-card.tsx';
 import { MemoryCard } from './memory-card.tsx';
 import { MemoryRules } from './memory-rules.tsx';
 import { PersistenceCard } from './persistence-card.tsx';
-import { ShardTable, WorkerTable } from './shard-table.tsx';
+import { FsyncTable, ShardTable, WorkerTable } from './shard-table.tsx';
 import { TimeChart } from './time-chart.tsx';
 
 const COMMANDS: Line[] = [{ measure: 'commands', label: 'per second', color: 'blue' }];
@@ -50,6 +50,7 @@ export function Overview({ live }: { live: LiveStats }) {
           <BusiestCommands before={before} now={now} />
           <ErrorsCard info={now.info} />
           <PersistenceCard now={now} />
+          <FsyncTable before={before} now={now} />
         </div>
         <div class="column">
           <ShardTable before={before} now={now} />

@@ -3,7 +3,7 @@ import { Fact } from '../card-parts.tsx';
 import { latchRates, shardRates } from '../live-rates.ts';
 import { LoadBar } from '../load-bar.tsx';
 import type { ServerSnapshot } from '../server-snapshot.ts';
-import { percent, shortBytes, shortNumber } from '../units.ts';
+import { percent, shortBytes, shortMicros, shortNumber } from '../units.ts';
 
 interface Snapshots {
   readonly before: ServerSnapshot | null;
@@ -26,7 +26,6 @@ function LatchFacts({ before, now }: Snapshots) {
 
 /** Shows a row per shard. Loads and waits are means since `before`, and 0 while that is null. */
 export function ShardTable({ before, now }: Snapshots) {
-  const hasJournal = now.info.number('aof_enabled') === 1;
   return (
     <section class="card shards" aria-labelledby="shards">
       <header>
@@ -47,11 +46,6 @@ export function ShardTable({ before, now }: Snapshots) {
             <th scope="col" class="number">
               Latch waits/s
             </th>
-            {hasJournal ? (
-              <th scope="col" class="number">
-                Not synced
-              </th>
-            ) : null}
           </tr>
         </thead>
         <tbody>
@@ -64,7 +58,42 @@ export function ShardTable({ before, now }: Snapshots) {
                 <LoadBar share={shard.load} />
               </td>
               <td class="number">{shortNumber(shard.latchWaits)}</td>
-              {hasJournal ? <td class="number">{shortBytes(shard.unsynced)}</td> : null}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}
+
+/** Shows each shard's fsync policy and its mean sync time since `before`. Renders nothing while AOF is off. */
+export function FsyncTable({ before, now }: Snapshots) {
+  if (now.info.number('aof_enabled') !== 1) return null;
+  return (
+    <section class="card" aria-labelledby="fsync">
+      <header>
+        <h2 id="fsync">Fsync by shard</h2>
+      </header>
+      <table>
+        <thead>
+          <tr>
+            <th scope="col">Shard</th>
+            <th scope="col">Policy</th>
+            <th scope="col" class="number">
+              Time per sync
+            </th>
+            <th scope="col" class="number">
+              Not synced
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {shardRates(before ?? now, now).map(({ fsync, syncMicros, unsynced }, i) => (
+            <tr key={i}>
+              <th scope="row">{i}</th>
+              <td>{fsync}</td>
+              <td class="number">{syncMicros === null ? '–' : shortMicros(syncMicros)}</td>
+              <td class="number">{shortBytes(unsynced)}</td>
             </tr>
           ))}
         </tbody>
