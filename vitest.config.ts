@@ -72,7 +72,7 @@ const BEFORE_MERGE = [
   'test/e2e/search/aggregation.test.ts',
   'test/e2e/server/{any-platform,cached-build,changed-settings,daemon,derived-rights,hostile-arguments,io-backend}.test.ts',
   'test/e2e/server/{local-secrets,process-start,removed-settings,reply-reader,server-lifecycle,sync-threads}.test.ts',
-  'test/e2e/server/{module-lines,refused-buffers,tls-backends,workers-on-demand}.test.ts',
+  'test/e2e/server/{module-lines,refused-buffers,shard-fsync,tls-backends,tuning-guide,workers-on-demand}.test.ts',
   'test/e2e/versions/mode-rules.test.ts',
   'test/simulation/cluster/bus-stories.test.ts',
   'test/unit/{**/*stock*,embedded/embedded-server}.test.ts',
