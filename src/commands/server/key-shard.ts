@@ -8,8 +8,8 @@ import { slotOf } from '../../storage/keyspace/slot.ts';
 
 /**
  * Runs KEYSHARD key. Replies with a map: `slot`, `shard`, `shard-fsync` (the shard's policy) and `fsync` (the key's
- * policy in the selected database, after durability rules). Like CLUSTER KEYSLOT, the command reads no data and is
- * never redirected, because each node has its own shards and policies.
+ * policy in the selected database, after durability rules). The command reads no data and is
+ * never redirected, because each server has its own shards and policies.
  */
 export function keyShard({ server, db }: Session, { buf, starts, ends }: Args, reply: ReplyWriter): void {
   const slot = slotOf(buf, starts[1], ends[1]);
