@@ -12,7 +12,7 @@ interface CpuTimes {
 const TICK_MS = 10;
 
 /** Reads the CPU times. Work of low priority gives way, so it counts as idle. */
-function cpuTimes(): CpuTimes {
+export function cpuTimes(): CpuTimes {
   try {
     // os.cpus() reads a file for each core, and leaves out the time in which a core waits for a disk.
     const [user, nice, system, idle, disk] = readFileSync('/proc/stat', 'latin1').split(/ +/, 6).slice(1).map(Number);

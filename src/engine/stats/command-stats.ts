@@ -1,8 +1,9 @@
 /**
  * INFO commandstats: calls, time and errors of each command, in shared memory.
  *
- *   Float64:  [ thread 0: command 0: calls, exact calls, their micros, sampled calls, their micros, rejected, failed |
- *             command 1 … ] [ thread 1 … ] … [ baseline of all commands ] [ number of resets ]
+ *   Float64:  [ thread 0: command 0: calls, exact calls, their micros, sampled calls, their micros, rejected, failed,
+ *             slow calls, their micros | command 1 … ] [ thread 1 … ] …
+ *             [ baseline of all commands ] [ number of resets ]
  *
  * Not every call is timed (src/engine/dispatch/command-timing.ts). Exact times count for themselves, sampled ones also
  * for the untimed calls.
@@ -24,7 +25,11 @@ const SAMPLED_CALLS = 3;
 const SAMPLED_MICROS = 4;
 const REJECTED = 5;
 const FAILED = 6;
-const FIELDS = 7;
+const SLOW_CALLS = 7;
+const SLOW_MICROS = 8;
+const FIELDS = 9;
+/** A timed call counts as slow from this duration on. */
+const SLOW_FROM_MICROS = 1000;
 
 export interface CommandStatsMemory {
   words: SharedArrayBuffer;
@@ -77,6 +82,9 @@ export class CommandStats {
     const at = command * FIELDS + (exact ? EXACT_CALLS : SAMPLED_CALLS);
     this.own[at]++;
     this.own[at + 1] += micros;
+    if (micros < SLOW_FROM_MICROS) return;
+    this.own[command * FIELDS + SLOW_CALLS]++;
+    this.own[command * FIELDS + SLOW_MICROS] += micros;
   }
 
   /** Counts a command that was refused before it ran. */
@@ -102,6 +110,11 @@ export class CommandStats {
     const at = command * FIELDS;
     const calls = this.sum(at + CALLS);
     return { calls, micros: this.micros(at, calls), rejected: this.sum(at + REJECTED), failed: this.sum(at + FAILED) };
+  }
+
+  /** Returns the slow calls since the last reset. A sample counts only for itself, because it may be an outlier. */
+  slowCalls(command: number): { calls: number; micros: number } {
+    return { calls: this.sum(command * FIELDS + SLOW_CALLS), micros: this.sum(command * FIELDS + SLOW_MICROS) };
   }
 
   private micros(at: number, calls: number): number {

@@ -12,6 +12,7 @@ import { CLIENT_FLAG } from './client-records.ts';
 import { healthSection } from './health.ts';
 import { InfoFields } from './info-fields.ts';
 import { addKeySizes } from './info-key-sizes.ts';
+import { loadSection } from './info-load.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { modeName } from './info-source.ts';
 import { MemoryUse, slotIndexBytes, sum, tableBytes } from './memory-use.ts';
@@ -464,6 +465,7 @@ export const CORE_SECTIONS: readonly InfoSection[] = [
   { name: 'keyspace', title: 'Keyspace', write: keyspace, isDefault: true },
   { name: 'keysizes', title: 'Keysizes', write: keysizes, isDefault: true },
   { name: 'shards', title: 'Shards', write: shards, isDefault: false },
+  { name: 'load', title: 'Load', write: loadSection, isDefault: false },
 ];
 
 /**

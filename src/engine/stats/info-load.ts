@@ -1,0 +1,32 @@
+/** INFO load: the counters that src/diagnosis needs beyond the other sections. docs/guide/tuning.md explains them. */
+import { availableParallelism } from 'node:os';
+import { cpuTimes } from '../../env/idle-cores.ts';
+import type { InfoFields } from './info-fields.ts';
+import type { InfoCommand, InfoSource } from './info-source.ts';
+import { sum } from './memory-use.ts';
+
+/** Writes INFO load. It is no default section, because it reads files of the operating system. */
+export function loadSection(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
+  const { settings, counters, commandStats } = source;
+  const cores = availableParallelism();
+  const machine = cpuTimes();
+  // The server's own clock is no base for rates: a program that embeds the server can move it.
+  fields.add('process_uptime_usec', Math.round(process.uptime() * 1e6));
+  fields.add('stat_resets', commandStats.resets);
+  fields.add('total_changes', counters.sum('changes'));
+  fields.add('machine_cpu_ms', `idle=${machine.idle},total=${machine.all}`);
+  fields.add('available_cores', cores);
+  fields.add(
+    'available_workers',
+    settings.number('workers') || Math.min(cores, settings.number('max-workers') || cores),
+  );
+  // Stopped workers are listed too, or a restarted worker's whole busy time would appear in one interval.
+  for (const [worker, ms] of counters.perThread('busyMs').entries())
+    if (ms > 0) fields.add(`worker${worker}_busy_usec`, Math.round(ms * 1000));
+  for (const { name, ids } of commands) {
+    const slow = ids.map((id) => commandStats.slowCalls(id));
+    const calls = sum(slow, (one) => one.calls);
+    if (calls > 0)
+      fields.add(`slow_calls_${name}`, `calls=${calls},usec=${Math.round(sum(slow, (one) => one.micros))}`);
+  }
+}
