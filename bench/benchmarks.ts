@@ -37,6 +37,7 @@ const BENCHMARKS: NamedRuns = {
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   persistence: ['the price of durability and snapshots, and the time to load', 'node bench/server/persistence.ts'],
   pools: ['what threads gain for a rewrite, skein check and skein migrate', 'node bench/server/pools.ts'],
+  limits: ['does skein tune --live name each planted limit?', 'node bench/server/planted-limits.ts'],
   'hit-ratio': ['how good eviction is', 'node bench/server/hit-ratio.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
   search: ['indexes, queries and the pauses that they cause, each with its goal', 'node bench/features/search.ts'],

@@ -45,6 +45,7 @@ export const LAYERS = [
   'src/server/net',
   'src/server/worker',
   'src/server/main',
+  'src/diagnosis',
   'src/features/vectors',
   ...featureDirectories(),
   'src/features/type-list.ts',

@@ -13,7 +13,7 @@ const RELAXED = 0.6;
 /**
  * Another worker needs this much of a core, and keeps serving with this much. With less, it and the clients take turns.
  */
-export const CORE_TO_JOIN = 0.75;
+const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.55;
 const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;

@@ -1,22 +1,21 @@
 /**
- * Derives a workload from the statistics of a running Skein or Redis. It sends AUTH, INFO, CLIENT LIST and CONFIG GET,
- * nothing else.
+ * Derives a workload from the statistics of a running Skein or Redis. It sends AUTH, INFO, HOTKEYS, CLIENT LIST and
+ * CONFIG GET, nothing else.
  */
-import { setTimeout as pause } from 'node:timers/promises';
-import type { CliOptions } from '../cli/cli-options.ts';
-import { type Address, ServerLink } from '../cli/server-link.ts';
+import { evidenceBetween, HOUSEKEEPING } from '../../diagnosis/evidence.ts';
+import { type KeyShare, keySharesBetween } from '../../diagnosis/hot-key-shares.ts';
 import { IMITATIONS, valuesIn } from './imitations.ts';
 import type { Recording } from './recording.ts';
 import { RequestTemplate } from './request-templates.ts';
-import { ask, type InfoFields, infoFields, inTime } from './server-questions.ts';
+import { ask, type InfoFields, infoFields, type ServerAccess, withServer } from './server-questions.ts';
+import { type Observation, watch } from './server-watch.ts';
 import { DURABILITIES, type Durability } from './trial-settings.ts';
 import { MAX, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
-export type RecordedServer = Address & Pick<CliOptions, 'user' | 'password'>;
-
-/** Matches the commands that monitors, replicas and new connections send. */
-const HOUSEKEEPING =
-  /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|cluster|role|dbsize)$/;
+/** A key is hot from this share of the traffic on. Smaller shares are within the sampling error. */
+const HOT_KEY_SHARE = 0.01;
+/** A load is on one shard if that shard has this share of the command time, in at least this many commands. */
+const ONE_SHARD = { share: 0.99, commands: 10_000 };
 /** The size of a reply without its value. */
 const REPLY_BYTES = 7;
 
@@ -67,7 +66,11 @@ export function activeClients(list: string, seconds: number): number {
 }
 
 /** Derives a workload from two texts of INFO. `clients` is null if their number is not known. */
-export function workloadBetween(first: string, last: string, clients: number | null): Omit<Recording, 'fsync'> {
+export function workloadBetween(
+  first: string,
+  last: string,
+  clients: number | null,
+): Pick<Recording, 'workload' | 'notImitated'> {
   const [before, after] = [infoFields(first), infoFields(last)];
   const grown: Growth = (field) => numberOf(after, field) - numberOf(before, field);
   if (grown('total_commands_processed') < 0) throw new Error('the statistics were reset during the recording');
@@ -83,38 +86,56 @@ export function workloadBetween(first: string, last: string, clients: number | n
   const reads = grown('total_reads_processed') - (total - work);
   const keys = [...after.keys()].filter((field) => /^db\d+$/.test(field)).map((field) => numberOf(after, field));
   const workload: Workload = {
+    ...USUAL_WORKLOAD,
     mix,
     valueBytes: limited('valueBytes', valueBytesOf(mix, bytes, lookups > 0 ? grown('keyspace_hits') / lookups : 1)),
     keys: limited('keys', sumOf(keys)),
     clients: limited('clients', clients ?? numberOf(after, 'connected_clients') - 1),
     pipeline: limited('pipeline', reads > 0 ? work / reads : 1),
-    slots: 'all',
   };
   return { workload, notImitated };
 }
 
-/** Watches the server for `seconds`, or while `during` runs. */
-export async function record(
-  server: RecordedServer,
+/** Returns the hot keys of a workload. Traffic stands for the number of calls, which HOTKEYS does not report. */
+export function hotKeysOf(keys: readonly KeyShare[]): Pick<Workload, 'hotKeys' | 'hotPercent'> {
+  const shares = keys.map(({ net }) => net).filter((share) => share >= HOT_KEY_SHARE);
+  const total = sumOf(shares);
+  // With this many equally popular keys, two commands use the same key as often as with the real shares.
+  const hotKeys = limited('hotKeys', total ** 2 / sumOf(shares.map((share) => share ** 2)));
+  return { hotKeys, hotPercent: Math.min(100, Math.round(100 * total)) };
+}
+
+function slotsOf({ before, after }: Observation): Workload['slots'] {
+  const seen = evidenceBetween(before, after);
+  if (seen === null || seen.shards === 1 || seen.commands < ONE_SHARD.commands) return 'all';
+  return seen.hottestShare >= ONE_SHARD.share ? 'one' : 'all';
+}
+
+/** Watches the server while `during` runs, for about `seconds`. */
+export function record(
+  server: ServerAccess,
   seconds: number,
-  during: () => Promise<unknown> = () => pause(1000 * seconds),
-): Promise<Recording> {
-  const link = await inTime(ServerLink.open(server));
-  try {
-    if (server.password !== null)
-      await ask(link, 'AUTH', ...(server.user === '' ? [] : [server.user]), server.password);
-    const first = (await ask(link, 'INFO', 'all')).text;
-    await during();
-    const last = (await ask(link, 'INFO', 'all')).text;
+  during: () => Promise<unknown>,
+): Promise<Recording & Pick<Observation, 'notes'>> {
+  return withServer(server, async (link) => {
+    const observation = await watch(link, seconds, during);
+    const { before, after, notes } = observation;
     // Hosted servers often refuse these two commands.
     const list = await ask(link, 'CLIENT', 'LIST').catch(() => null);
     const policy = (await ask(link, 'CONFIG', 'GET', 'appendfsync').catch(() => null))?.items[1]?.text ?? '';
     const known = Object.hasOwn(DURABILITIES, policy) ? (policy as Durability) : null;
+    const { workload, notImitated } = workloadBetween(
+      before.text,
+      after.text,
+      list && activeClients(list.text, seconds),
+    );
+    const keys = keySharesBetween(before.hotKeys, after.hotKeys);
     return {
-      ...workloadBetween(first, last, list && activeClients(list.text, seconds)),
-      fsync: infoFields(last).get('aof_enabled') === '0' ? 'off' : known,
+      workload: { ...workload, ...hotKeysOf(keys ?? []), slots: slotsOf(observation) },
+      fsync: after.info.get('aof_enabled') === '0' ? 'off' : known,
+      notImitated,
+      hotKeysUnknown: keys === null,
+      notes,
     };
-  } finally {
-    link.close();
-  }
+  });
 }

@@ -5,6 +5,9 @@ import { DURABILITIES, type Durability } from './trial-settings.ts';
 import { checkWorkload, sharesText, sumOf, USUAL_WORKLOAD, type Workload } from './workload.ts';
 
 const FORMAT = 'skein-workload 1';
+const HOT_KEYS_UNKNOWN =
+  'WARNING: the recording does not show which keys were used, so all stored keys are assumed to be equally popular. ' +
+  'If a few keys get much of the load, the result is wrong: set --hot-keys and --hot-percent.';
 
 export interface Recording {
   readonly workload: Workload;
@@ -12,6 +15,8 @@ export interface Recording {
   readonly fsync: Durability | null;
   /** Calls of commands that the load generator cannot send. */
   readonly notImitated: Readonly<Record<string, number>>;
+  /** True if the recorder could not track keys, so the even spread over the keys is an assumption. */
+  readonly hotKeysUnknown: boolean;
 }
 
 /** Writes a recording to a new file. It throws if the file exists. */
@@ -22,7 +27,13 @@ export function saveRecording(path: string, recording: Recording): void {
 /** Reads and checks the file of a recording. Throws UsageError. */
 export function readRecording(path: string): Recording {
   try {
-    const { format, workload: given, fsync = null, notImitated } = JSON.parse(readFileSync(path, 'utf8')) ?? {};
+    const {
+      format,
+      workload: given,
+      fsync = null,
+      notImitated,
+      hotKeysUnknown,
+    } = JSON.parse(readFileSync(path, 'utf8')) ?? {};
     if (format !== FORMAT) throw new Error(`format must be "${FORMAT}".`);
     if (fsync !== null && !Object.hasOwn(DURABILITIES, fsync))
       throw new Error('fsync must be always, everysec, no or off.');
@@ -30,18 +41,19 @@ export function readRecording(path: string): Recording {
     if (unknown !== undefined) throw new Error(`a workload has no '${unknown}'.`);
     const workload = { ...USUAL_WORKLOAD, ...given };
     checkWorkload(workload);
-    return { workload, fsync, notImitated: { ...notImitated } };
+    return { workload, fsync, notImitated: { ...notImitated }, hotKeysUnknown: hotKeysUnknown === true };
   } catch (error) {
     throw new UsageError(`${path}: ${systemReason(error as Error)}`);
   }
 }
 
 /** Returns sentences that say what the imitation lacks. */
-export function gapsOf({ workload, notImitated }: Recording): string[] {
+export function gapsOf({ workload, notImitated, hotKeysUnknown }: Recording): string[] {
+  const gaps = hotKeysUnknown ? [HOT_KEYS_UNKNOWN] : [];
   const missing = sumOf(Object.values(notImitated));
-  if (missing === 0) return [];
+  if (missing === 0) return gaps;
   const total = missing + sumOf(Object.values(workload.mix));
-  const gaps = [`Cannot imitate: ${sharesText(notImitated, total)}.`];
+  gaps.push(`Cannot imitate: ${sharesText(notImitated, total)}.`);
   if (Object.keys(notImitated).some((name) => /^(eval|fcall|exec)/.test(name)))
     gaps.push('The commands inside scripts and transactions are sent as plain commands, in a pipeline.');
   if (missing > total / 5) gaps.push('That is much of your load, so check the result with your application.');

@@ -36,6 +36,8 @@ export class RequestTemplate {
   private readonly keys: number[];
   private readonly elements: number[];
   private readonly keysInGroup: number;
+  private readonly hotKeys: number;
+  private readonly hotPercent: number;
 
   constructor(form: string, kind: KeyKind | null, workload: Workload) {
     // The characters @, # and ? mark the positions of the digits.
@@ -52,6 +54,13 @@ export class RequestTemplate {
     this.keys = offsetsOf(/#+/g);
     this.elements = offsetsOf(/\?/g);
     this.keysInGroup = keyGroups(workload).keysInGroup;
+    this.hotKeys = Math.min(workload.hotKeys, this.keysInGroup);
+    this.hotPercent = workload.hotPercent;
+  }
+
+  private randomKey(): number {
+    const isHot = this.hotPercent > 0 && randomBelow(100) < this.hotPercent;
+    return randomBelow(isHot ? this.hotKeys : this.keysInGroup);
   }
 
   /** Writes a request and returns its end. Without `key` the keys are random. */
@@ -59,8 +68,7 @@ export class RequestTemplate {
     const { bytes, tags, keys, elements } = this;
     out.set(bytes, at);
     for (let i = 0; i < tags.length; i++) putDigits(out, at + tags[i], TAG_DIGITS, group);
-    for (let i = 0; i < keys.length; i++)
-      putDigits(out, at + keys[i], KEY_DIGITS, key < 0 ? randomBelow(this.keysInGroup) : key);
+    for (let i = 0; i < keys.length; i++) putDigits(out, at + keys[i], KEY_DIGITS, key < 0 ? this.randomKey() : key);
     for (let i = 0; i < elements.length; i++) out[at + elements[i]] = ZERO + randomBelow(ELEMENTS);
     return at + bytes.length;
   }

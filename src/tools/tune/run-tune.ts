@@ -1,11 +1,12 @@
 /** The program `skein tune`. */
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
 import { askPassword } from '../cli/ask-password.ts';
+import type { CliOptions } from '../cli/cli-options.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { compareSettings, minTrialMs, type TestBed } from './comparison.ts';
-import { limitSentences } from './limit.ts';
-import { measureEvidence } from './limit-evidence.ts';
+import { findLiveLimit, findTrialLimit, type LimitReport } from './find-limit.ts';
 import { LoadGenerator } from './load-generator.ts';
 import { keysThatFit, watchFreeSpace } from './machine-capacity.ts';
 import { adviceFor, factLines, type MachineFacts, machineFacts } from './machine-facts.ts';
@@ -23,12 +24,13 @@ import { USUAL_WORKLOAD, workloadText } from './workload.ts';
 /** The run that finds the limit gets this share of the time, and at least enough for the workers to spread the load. */
 const LIMIT_SHARE = 0.05;
 const MIN_LIMIT_MS = 3000;
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 
 class Interrupted extends Error {
   readonly status: number;
 
-  constructor(signal: NodeJS.Signals) {
-    super('interrupted. Its servers and files are removed');
+  constructor(signal: NodeJS.Signals, message = 'interrupted. Its servers and files are removed') {
+    super(message);
     this.status = 128 + constants.signals[signal];
   }
 }
@@ -38,6 +40,8 @@ export async function runTune(args: string[], main: string): Promise<number> {
   try {
     const options = parseTuneOptions(args);
     if (options.showsHelp) process.stdout.write(TUNE_USAGE);
+    else if (options.liveServer !== undefined)
+      showLimit(await observe('watch', options.liveServer, options.seconds, findLiveLimit));
     else if (options.machineOnly) await withServers(main, options.dir, (servers) => showMachine(servers, options));
     else if (options.saveTo !== undefined) await save(options, options.saveTo);
     else {
@@ -53,15 +57,42 @@ export async function runTune(args: string[], main: string): Promise<number> {
   }
 }
 
-async function sourceOf({ recordedServer: server, recordSeconds, workloadFile }: TuneOptions): Promise<Recording> {
-  if (workloadFile !== undefined) return readRecording(workloadFile);
-  if (server === undefined) return { workload: USUAL_WORKLOAD, fsync: null, notImitated: {} };
+/** Runs `observer` on an operator's server. A signal ends only the wait, so that the observer can still clean up. */
+async function observe<T>(
+  verb: string,
+  server: CliOptions,
+  seconds: number,
+  observer: (server: CliOptions, seconds: number, wait: () => Promise<void>) => Promise<T>,
+): Promise<T> {
   if (server.asksPassword) server.password = await askPassword();
   const address = server.socket || `${server.host}:${server.port}`;
-  showProgress(`Watching ${address} for ${recordSeconds} s`);
-  return record(server, recordSeconds).catch((error: Error) => {
-    throw new Error(`cannot record ${address}: ${error.message}`);
-  });
+  showProgress(`Watching ${address} for ${seconds} s`);
+  const stop = new AbortController();
+  const interrupt = (signal: NodeJS.Signals) => stop.abort(new Interrupted(signal, 'interrupted'));
+  for (const signal of STOP_SIGNALS) process.once(signal, interrupt);
+  try {
+    const result = await observer(server, seconds, () => pause(1000 * seconds, undefined, { signal: stop.signal }));
+    stop.signal.throwIfAborted();
+    return result;
+  } catch (error) {
+    throw stop.signal.reason ?? new Error(`cannot ${verb} ${address}: ${(error as Error).message}`);
+  } finally {
+    for (const signal of STOP_SIGNALS) process.off(signal, interrupt);
+  }
+}
+
+function showLimit({ headline, reason, nextStep, evidence, notes }: LimitReport): void {
+  showSentences(headline, [reason, `Next step: ${nextStep}`]);
+  showSentences('Evidence', evidence);
+  showSentences('Notes', notes);
+}
+
+async function sourceOf({ recordedServer: server, recordSeconds, workloadFile }: TuneOptions): Promise<Recording> {
+  if (workloadFile !== undefined) return readRecording(workloadFile);
+  if (server === undefined) return { workload: USUAL_WORKLOAD, fsync: null, notImitated: {}, hotKeysUnknown: false };
+  const { notes, ...recording } = await observe('record', server, recordSeconds, record);
+  showSentences('Notes', notes);
+  return recording;
 }
 
 async function showWorkload(options: TuneOptions): Promise<Recording> {
@@ -70,6 +101,7 @@ async function showWorkload(options: TuneOptions): Promise<Recording> {
     workload: { ...source.workload, ...options.workloadChanges },
     fsync: options.fsync ?? source.fsync,
     notImitated: options.workloadChanges.mix === undefined ? source.notImitated : {},
+    hotKeysUnknown: source.hotKeysUnknown && options.workloadChanges.hotPercent === undefined,
   };
   showSentences('Workload', [
     ...workloadText(recording.workload).split('; '),
@@ -78,7 +110,7 @@ async function showWorkload(options: TuneOptions): Promise<Recording> {
       : durabilityLines(recording.fsync).join(', '),
     ...gapsOf(recording),
     ...(options.recordedServer
-      ? ['Size and pipeline are estimated averages. Statistics show no hot keys or hash tags: see --slots.']
+      ? ['Size and pipeline are estimated averages. Statistics show no hash tags: see --slots.']
       : []),
   ]);
   return recording;
@@ -100,8 +132,7 @@ export async function withServers(
   use: (servers: TrialServers) => Promise<unknown>,
 ): Promise<void> {
   const stopped = Promise.withResolvers<never>();
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const)
-    process.on(signal, () => stopped.reject(new Interrupted(signal)));
+  for (const signal of STOP_SIGNALS) process.on(signal, () => stopped.reject(new Interrupted(signal)));
   for (const stream of [process.stdout, process.stderr])
     stream.on('error', () => stopped.reject(new Interrupted('SIGPIPE')));
   process.once('uncaughtException', stopped.reject);
@@ -168,11 +199,12 @@ async function tune(servers: TrialServers, recording: Recording, options: TuneOp
   const measure = async () => {
     const found = await search(plan, bed);
     showProgress('Looking for the limit');
-    return { found, evidence: await measureEvidence(bed, found.winner, limitMs) };
+    return { found, limit: await findTrialLimit(bed, found.winner, limitMs) };
   };
-  const { found, evidence } = await measure().finally(() => generator.close());
+  const { found, limit } = await measure().finally(() => generator.close());
   showSentences('Other durability: your decision, not part of the result', durabilityNotes(found, goal));
   showSentences('Limits of this measurement', [...doubtsOf(found, goal), ...gapsOf(recording), ...fewerKeys]);
-  showSentences('Result', [winnerText(found, goal), ...limitSentences(evidence)]);
+  showSentences('Result', [winnerText(found, goal)]);
+  showLimit(limit);
   showLines('For the configuration file', configLines(found));
 }

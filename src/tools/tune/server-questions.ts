@@ -1,10 +1,12 @@
 /** Sends single commands to a server, beside the load. */
 import type { Reply } from '../../resp/reply-decoder.ts';
-import { ServerLink } from '../cli/server-link.ts';
+import type { CliOptions } from '../cli/cli-options.ts';
+import { type Address, ServerLink } from '../cli/server-link.ts';
 import type { LoadTarget } from './load-clients.ts';
 
 const TIMEOUT_MS = 60_000;
 
+export type ServerAccess = Address & Pick<CliOptions, 'user' | 'password'>;
 export type InfoFields = ReadonlyMap<string, string>;
 
 /** Rejects if `work` takes a minute longer than expected: a server that hangs must not hang the program. */
@@ -15,11 +17,14 @@ export function inTime<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
   });
 }
 
-/** Sends a command and returns its reply. Throws if the reply is an error. */
+/** The server has replied with an error. */
+export class ReplyError extends Error {}
+
+/** Sends a command and returns its reply. Throws ReplyError if the reply is an error. */
 export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> {
   link.send(words);
   const reply = await inTime(link.next());
-  if (reply.kind === 'error') throw new Error(`${words[0]} failed: ${reply.text}`);
+  if (reply.kind === 'error') throw new ReplyError(`${words[0]} failed: ${reply.text}`);
   return reply;
 }
 
@@ -33,13 +38,19 @@ export async function askInfo(link: ServerLink, section: string): Promise<InfoFi
   return infoFields((await ask(link, 'INFO', section)).text);
 }
 
-/** Connects to the port on 127.0.0.1, logs in if there is a password, and closes the link when `use` has settled. */
-export async function withLink<T>({ port, password }: LoadTarget, use: (link: ServerLink) => Promise<T>): Promise<T> {
-  const link = await ServerLink.open({ host: '127.0.0.1', port, socket: '', tls: null });
+/** Connects, logs in if there is a password, and closes the link when `use` has settled. */
+export async function withServer<T>(server: ServerAccess, use: (link: ServerLink) => Promise<T>): Promise<T> {
+  const link = await inTime(ServerLink.open(server));
   try {
-    if (password !== undefined) await ask(link, 'AUTH', password);
+    if (server.password !== null)
+      await ask(link, 'AUTH', ...(server.user === '' ? [] : [server.user]), server.password);
     return await use(link);
   } finally {
     link.close();
   }
+}
+
+/** Works like `withServer` for a port on 127.0.0.1. */
+export function withLink<T>({ port, password }: LoadTarget, use: (link: ServerLink) => Promise<T>): Promise<T> {
+  return withServer({ host: '127.0.0.1', port, socket: '', tls: null, user: '', password: password ?? null }, use);
 }

@@ -20,10 +20,11 @@ const ACCESS_TEXTS = ['user', 'pass', 'cacert', 'cert', 'key', 'sni'];
 const ACCESS_FLAGS = ['tls', 'insecure', 'askpass'];
 const TEXTS = [
   ...['mix', 'value-bytes', 'keys', 'clients', 'pipeline', 'slots', 'workload', 'save', 'record', 'record-seconds'],
-  ...['seconds', 'goal', 'fsync', 'compare-fsync', 'rounds', 'load-threads', 'dir'],
+  ...['hot-keys', 'hot-percent', 'live', 'seconds', 'goal', 'fsync', 'compare-fsync', 'rounds', 'load-threads', 'dir'],
   ...['workers', 'shards', 'connection-routing', 'cross-shard', ...ACCESS_TEXTS],
 ];
 const FLAGS = ['help', 'machine', ...ACCESS_FLAGS];
+const LIVE_OPTIONS = ['live', 'seconds', 'help', ...ACCESS_TEXTS, ...ACCESS_FLAGS];
 /** With fewer, luck wins every round too often. */
 const MIN_ROUNDS = 3;
 
@@ -76,6 +77,8 @@ function workloadChanges(given: Given): Partial<Workload> {
     mix: given('mix', mixOf),
     valueBytes: given('value-bytes', whole(MAX.valueBytes)),
     keys: given('keys', whole(MAX.keys)),
+    hotKeys: given('hot-keys', whole(MAX.hotKeys)),
+    hotPercent: given('hot-percent', whole(100, 0)),
     clients: given('clients', whole(MAX.clients)),
     pipeline: given('pipeline', whole(MAX.pipeline)),
     slots: given('slots', oneOf(namesOf(SLOT_USES))),
@@ -85,14 +88,23 @@ function workloadChanges(given: Given): Partial<Workload> {
   return changes;
 }
 
-function recordedServer(given: Given): CliOptions | undefined {
-  const address = given('record', String);
-  if (address === undefined) {
-    const stray = [...ACCESS_TEXTS, ...ACCESS_FLAGS, 'record-seconds'].find((name) => given(name, Boolean));
-    if (stray !== undefined) throw new UsageError(`--${stray} needs --record.`);
-    return undefined;
-  }
-  if (given('workload', Boolean)) throw new UsageError('Use --record or --workload, not both.');
+/** Refuses options that would have no effect. */
+function checkCombination(given: Given): void {
+  const has = (name: string) => given(name, String) !== undefined;
+  if (has('live')) {
+    const stray = [...TEXTS, ...FLAGS].find((name) => has(name) && !LIVE_OPTIONS.includes(name));
+    if (stray !== undefined) throw new UsageError(`--${stray} cannot be used with --live.`);
+  } else if (!has('record')) {
+    const stray = [...ACCESS_TEXTS, ...ACCESS_FLAGS].find(has);
+    if (stray !== undefined) throw new UsageError(`--${stray} needs --record or --live.`);
+    if (has('record-seconds')) throw new UsageError('--record-seconds needs --record.');
+  } else if (has('workload')) throw new UsageError('Use --record or --workload, not both.');
+  if (has('hot-keys') && !has('hot-percent')) throw new UsageError('--hot-keys needs --hot-percent.');
+}
+
+function serverOf(given: Given, option: 'record' | 'live'): CliOptions | undefined {
+  const address = given(option, String);
+  if (address === undefined) return undefined;
   const args = [
     ...(/^[./]/.test(address) ? ['-s', address] : ['-u', address.includes('://') ? address : `redis://${address}`]),
     ...ACCESS_TEXTS.flatMap((name) => given(name, (text) => [`--${name}`, text]) ?? []),
@@ -115,6 +127,8 @@ function choicesOf(given: Given): Choices {
 /** Returns the options, with the defaults of those that are not given. */
 export function parseTuneOptions(args: string[]) {
   const given = givenIn(args);
+  checkCombination(given);
+  const liveServer = serverOf(given, 'live');
   const policy = oneOf(namesOf(DURABILITIES));
   const policies: Reader<Durability[]> = (text, option) => (text === 'none' ? [] : listOf(policy)(text, option));
   return {
@@ -123,9 +137,10 @@ export function parseTuneOptions(args: string[]) {
     workloadChanges: workloadChanges(given),
     workloadFile: given('workload', String),
     saveTo: given('save', String),
-    recordedServer: recordedServer(given),
+    liveServer,
+    recordedServer: serverOf(given, 'record'),
     recordSeconds: given('record-seconds', whole(86_400)) ?? 10,
-    seconds: given('seconds', whole(86_400)) ?? 180,
+    seconds: given('seconds', whole(86_400)) ?? (liveServer === undefined ? 180 : 10),
     goal: GOALS[given('goal', oneOf(namesOf(GOALS))) ?? 'throughput'],
     fsync: given('fsync', policy),
     comparedFsync: given('compare-fsync', policies) ?? namesOf(DURABILITIES),

@@ -1,4 +1,6 @@
 /** The tables and the conclusions of `skein tune`, as text. */
+import { percent } from '../../diagnosis/evidence-text.ts';
+import { SATURATED } from '../../diagnosis/limit.ts';
 import type { Trial } from './comparison.ts';
 import { SETTLING_MS } from './load-generator.ts';
 import { median, mediansOf } from './rounds.ts';
@@ -6,12 +8,8 @@ import type { Findings } from './settings-search.ts';
 import { DURABILITIES, durabilityLines, TUNED } from './trial-settings.ts';
 import { changeOf, type Goal, spreadOf, verdictOf } from './verdict.ts';
 
-/** A thread that is busy for this share of the time can do no more. */
-export const SATURATED = 0.9;
 const NOISY = 0.1;
 
-/** Formats a share without its sign, in whole percent. */
-export const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
 const signed = (change: number) => `${change < 0 ? '-' : '+'}${percent(change)}`;
 const isSaturated = ({ runs }: Trial) => mediansOf(runs).generatorBusy > SATURATED;
 

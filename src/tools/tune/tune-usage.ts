@@ -2,20 +2,28 @@
 export const TUNE_USAGE = `Usage: skein tune [options]
 
 Finds the settings that serve a workload best on this machine, and what limits
-it: the clients, a hot shard, the disk or the cores. It measures servers of its
-own in a temporary directory, and uses all cores while it runs.
+it. It measures servers of its own in a temporary directory, and uses all cores
+while it runs. With --live it only watches a server that is already running.
+
+Limit of a running Skein (changes no data and no setting)
+  --live <server>        Name the limit: the clients, the cores, a hot key, a hot
+                         shard, a slow command, the disk or memory. The address,
+                         login and TLS options are the same as for --record.
+  --seconds 10           How long to watch
 
 Workload
   --mix get=10,set=1     Commands and their weights
   --value-bytes 256      Size of a value
   --keys 100000          Number of keys
+  --hot-percent 0        Share of the load that goes to the hot keys
+  --hot-keys 1           Number of hot keys
   --clients 50           Number of connections
   --pipeline 1           Commands that a client sends at once
   --slots all            Hash slots of the keys: all, client (one each), or one
   --workload <file>      Read the workload from a file; options override it
   --save <file>          Write the workload to a new file, and do not measure
 
-Workload of a running Skein or Redis (statistics only: no keys, no values)
+Workload of a running Skein or Redis (saves no key names and no values)
   --record <server>      host:port, a redis:// or rediss:// URI, or a socket path
   --record-seconds 10    How long to watch
   --user <name>  --pass <password>  --askpass      Or set REDISCLI_AUTH
@@ -35,6 +43,7 @@ Search
   --machine              Show facts and advice about the machine, and do not measure
 
 Examples
+  skein tune --live redis://cache.internal:6379
   skein tune --pipeline 16 --fsync always --dir /var/lib/skein
   skein tune --record cache.internal:6379 --save cache.json
   skein tune --workload cache.json --seconds 600

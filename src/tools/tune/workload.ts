@@ -14,6 +14,9 @@ export interface Workload {
   readonly mix: Readonly<Record<string, number>>;
   readonly valueBytes: number;
   readonly keys: number;
+  /** `hotPercent` of the accesses go to `hotKeys` keys of each kind and hash tag. The others go to any key. */
+  readonly hotKeys: number;
+  readonly hotPercent: number;
   readonly clients: number;
   /** The number of commands that a client sends before it waits for their replies. */
   readonly pipeline: number;
@@ -25,12 +28,20 @@ export const USUAL_WORKLOAD: Workload = {
   mix: { get: 10, set: 1 },
   valueBytes: 256,
   keys: 100_000,
+  hotKeys: 1,
+  hotPercent: 0,
   clients: 50,
   pipeline: 1,
   slots: 'all',
 };
 
-export const MAX = { valueBytes: 16 << 20, keys: 100_000_000, clients: 9000, pipeline: 10_000 } as const;
+export const MAX = {
+  valueBytes: 16 << 20,
+  keys: 100_000_000,
+  hotKeys: 100_000_000,
+  clients: 9000,
+  pipeline: 10_000,
+} as const;
 
 /** Throws UsageError if the workload is invalid. It may come from a file, so its types are checked too. */
 export function checkWorkload(workload: Workload): void {
@@ -39,6 +50,8 @@ export function checkWorkload(workload: Workload): void {
     if (!Number.isInteger(value) || value < 1 || value > max)
       throw new UsageError(`${name} must be a whole number from 1 to ${max}.`);
   }
+  if (!Number.isInteger(workload.hotPercent) || workload.hotPercent < 0 || workload.hotPercent > 100)
+    throw new UsageError('hotPercent must be a whole number from 0 to 100.');
   if (!Object.hasOwn(SLOT_USES, workload.slots)) throw new UsageError('slots must be all, client or one.');
   const mix = Object.entries(workload.mix ?? {});
   if (mix.length === 0) throw new UsageError('The mix names no command.');
@@ -63,7 +76,17 @@ export function sharesText(weights: Workload['mix'], total = sumOf(Object.values
 }
 
 /** Describes a workload in one line, for the report. */
-export function workloadText({ mix, valueBytes, keys, clients, pipeline, slots }: Workload): string {
+export function workloadText({
+  mix,
+  valueBytes,
+  keys,
+  hotKeys,
+  hotPercent,
+  clients,
+  pipeline,
+  slots,
+}: Workload): string {
+  const hot = hotPercent === 0 ? '' : `; ${hotPercent} % of the load on ${hotKeys} hot key${hotKeys === 1 ? '' : 's'}`;
   const senders = `${clients} client${clients === 1 ? '' : 's'}, ${pipeline === 1 ? 'no pipeline' : `pipelines of ${pipeline}`}`;
-  return `${sharesText(mix)}; values of ${valueBytes} bytes; ${senders}; ${keys.toLocaleString('en')} keys ${SLOT_USES[slots]}`;
+  return `${sharesText(mix)}; values of ${valueBytes} bytes; ${senders}; ${keys.toLocaleString('en')} keys ${SLOT_USES[slots]}${hot}`;
 }

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { findLiveLimit } from '../../../src/tools/tune/find-limit.ts';
 import { IMITATIONS } from '../../../src/tools/tune/imitations.ts';
 import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import { record } from '../../../src/tools/tune/recorder.ts';
@@ -50,7 +51,7 @@ function against(command: ServerCommand): void {
     server = await ServerProcess.start({
       command,
       options: { ...tls, appendonly: 'yes', appendfsync: 'no' },
-      skeinOptions: { workers: 2 },
+      skeinOptions: { workers: 2, shards: 2 },
     });
     target = { port: server.port };
     admin = await server.connect();
@@ -115,16 +116,36 @@ function against(command: ServerCommand): void {
       pipeline: 4,
       slots: 'all',
     };
-    expect(recording).toEqual({ workload, fsync: 'no', notImitated: { eval: 1 } });
-    expect(gapsOf(recording)[0]).toBe('Cannot imitate: EVAL 0.249 %.');
+    expect(recording).toMatchObject({ workload, fsync: 'no', notImitated: { eval: 1 } });
+    expect(Object.keys(recording.workload.mix).sort()).toEqual(['get', 'set']);
+    expect(gapsOf(recording)).toContain('Cannot imitate: EVAL 0.249 %.');
     expect(
       Object.keys(await calls())
+        .filter((name) => !name.startsWith('hotkeys|'))
         .sort()
         .join(' '),
     ).toBe('client|list config|get config|resetstat eval get info set');
   });
 
-  test('records over TLS, as a user who may only run INFO', async () => {
+  test('a load on one key is recorded and replayed as such, or the recording warns', async () => {
+    await prepare(SMALL);
+    const hasHotKeys = (await admin.call('HOTKEYS', 'GET')) === null;
+    const load = () => admin.pipeline(Array.from({ length: 2000 }, () => ['INCR', 'private-name']));
+    const recording = await record(recorded(`127.0.0.1:${server.port}`), 0, load);
+    expect(JSON.stringify(recording)).not.toContain('private-name');
+    expect(gapsOf(recording)).toEqual(hasHotKeys ? [] : [expect.stringContaining('--hot-percent')]);
+    await generator.measure(target, { ...recording.workload, clients: 1, pipeline: 50 }, 0);
+    const counters = (await admin.must('KEYS', 'counter:*')) as string[];
+    expect(counters.length === 1).toBe(command === SKEIN || hasHotKeys);
+  });
+
+  test('a load on one shard of Skein is recorded as one hash slot', async () => {
+    const load = () => admin.pipeline(Array.from({ length: 10_000 }, (_, n) => ['INCR', `{tag}${n}`]));
+    const { workload } = await record(recorded(`127.0.0.1:${server.port}`), 0, load);
+    expect(workload).toMatchObject({ hotPercent: 0, slots: command === SKEIN ? 'one' : 'all' });
+  });
+
+  test('records and watches over TLS, as a user who may only run INFO', async () => {
     await admin.must('ACL', 'SETUSER', 'watcher', 'on', '>secret', '+info');
     const access = [
       `127.0.0.1:${tlsPort}`,
@@ -139,8 +160,13 @@ function against(command: ServerCommand): void {
       '--pass',
     ];
     const recording = await record(recorded(...access, 'secret'), 1, () => admin.must('INCR', 'n'));
-    expect(recording).toMatchObject({ workload: { mix: { incr: 1 } }, fsync: null });
-    await expect(record(recorded(...access, 'wrong'), 1)).rejects.toThrow('WRONGPASS');
+    expect(recording).toMatchObject({ workload: { mix: { incr: 1 } }, fsync: null, hotKeysUnknown: true });
+    const verdict = await findLiveLimit(recorded(...access, 'secret'), 1, async () => {}).then(
+      ({ notes }) => notes[0],
+      String,
+    );
+    expect(verdict).toContain(command === SKEIN ? 'NOPERM' : 'not Skein');
+    await expect(record(recorded(...access, 'wrong'), 1, async () => {})).rejects.toThrow('WRONGPASS');
   });
 
   // This test is the last one, because a batch that another worker has begun may still write after CLIENT KILL has

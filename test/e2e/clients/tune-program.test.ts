@@ -48,7 +48,7 @@ test('measures a saved workload, and a server starts with the suggested config',
   expect(text).toMatch(/LPUSH 75 %, RPOP 25 %.* 3 clients.*a sync takes/s);
   expect(text.match(/^ +[12] +2 +slot +auto +always +[\d,.]+\*?( +\d+\.\d\d){3} /gm)?.length).toBeGreaterThanOrEqual(2);
   expect(text).toContain('The time did not suffice for');
-  expect(text).toMatch(/The limit is .*Cores: \d\.\d used by the server.*Latches: 1\.0 commands per hold/s);
+  expect(text).toMatch(/The (limit|server) is .*Cores: \d\.\d used by the server.*Latches: 1\.0 commands per hold/s);
   rmSync(join(directory, 'load.json'));
   expectUntouched();
   const config = text.split('For the configuration file\n')[1];
@@ -77,6 +77,7 @@ test.each([
   ['--workload dump.rdb', 2, 'not valid JSON'],
   ['--dir missing', 2, 'Cannot create a directory in missing'],
   ['--record ./no.sock', 1, 'cannot record ./no.sock: No such file'],
+  ['--live ./no.sock', 1, 'cannot watch ./no.sock: No such file'],
   ['--machine', 0, 'cores'],
 ])('%s exits with %i', async (line, status, text) => {
   expect(await tune(line)).toEqual({ status, text: expect.stringContaining(text) });

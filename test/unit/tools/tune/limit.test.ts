@@ -1,74 +1,132 @@
 /** What limits a workload. Each row changes the figures of a measurement on two cores. */
 import { expect, test } from 'vitest';
-import { type Evidence, type Limit, limitOf, limitSentences } from '../../../../src/tools/tune/limit.ts';
-import { serverEvidence } from '../../../../src/tools/tune/limit-evidence.ts';
+import { type Evidence, evidenceBetween } from '../../../../src/diagnosis/evidence.ts';
+import { keyText } from '../../../../src/diagnosis/evidence-text.ts';
+import { keySharesBetween, parseHotKeys } from '../../../../src/diagnosis/hot-key-shares.ts';
+import { type Limit, limitOf } from '../../../../src/diagnosis/limit.ts';
 import { infoFields } from '../../../../src/tools/tune/server-questions.ts';
 
 /** Pipelines of writes to many keys keep both cores busy. */
 const BUSY: Evidence = {
-  workers: 2,
+  maxWorkers: 2,
   shards: 2,
-  fsync: 'everysec',
+  seconds: 1,
   clients: 50,
   pipeline: 64,
-  writes: 1,
-  generatorBusy: 0.25,
+  commands: 1e6,
+  changes: 1e6,
+  busyWorkers: 1.4,
+  busiestWorker: 0.95,
   serverCores: 1.4,
-  idleCores: 0.35,
-  syncing: 0.07,
+  freeCores: 0.35,
+  diskWaits: { fsync: 0.07 },
   spinning: 0.03,
   parked: 0.05,
   commandsPerHold: 29,
   hottestShare: 0.55,
   hottestBusy: 0.25,
+  hottestShard: 0,
+  keys: null,
+  slowCalls: [],
+  oomErrors: 0,
+  evictedKeys: 0,
+  throttledWrites: 0,
+  notReady: {},
+  isPaused: false,
 };
 const HOT = { hottestShare: 1, hottestBusy: 0.6 };
-const SPARE = { serverCores: 0.7, idleCores: 0.9 };
-const LARGE = { workers: 8, shards: 8, serverCores: 7.5, idleCores: 6, hottestShare: 0.13 };
+const SPARE = { busyWorkers: 0.7, busiestWorker: 0.7, serverCores: 0.7, freeCores: 0.9 };
+const LARGE = { busyWorkers: 7.5, maxWorkers: 8, shards: 8, serverCores: 7.5, freeCores: 6, hottestShare: 0.13 };
+const key = (cpu: number, net: number) => ({ ...HOT, keys: [{ key: 'k', cpu, net }] });
+const slow = (load: number, share: number) => ({ slowCalls: [{ name: 'hgetall', calls: 5, load, share }] });
 
-test.each<[string, Partial<Evidence>, Limit['name'], string]>([
-  ['spread writes', {}, 'the cores', 'more cores'],
-  ['single commands', { pipeline: 1, generatorBusy: 0.85 }, 'the cores', 'Send pipelines'],
-  ['MSET in all shards', { parked: 0.27, hottestBusy: 0.73, serverCores: 1.8 }, 'the cores', 'more cores'],
-  ['busy workers beside free cores', LARGE, 'the cores', 'as many workers'],
-  ['a hot key that is only read', { ...HOT, writes: 0 }, 'the cores', 'more cores'],
-  ['a hot key that is read, behind a slow thread', { ...HOT, writes: 0, parked: 0.5 }, 'the cores', 'more cores'],
-  ['a hot key with few writes', { ...HOT, writes: 0.01 }, 'the cores', 'more cores'],
-  ['a hot key whose commands take little of the time', { ...HOT, hottestBusy: 0.1 }, 'the cores', 'more cores'],
-  ['a single shard without collisions', { ...HOT, shards: 1 }, 'the cores', 'more cores'],
-  ['syncs beside busy workers', { ...LARGE, fsync: 'always', syncing: 0.95 }, 'the cores', 'more cores'],
-  ['a machine that others fill', { serverCores: 0.3, idleCores: 0 }, 'the cores', 'other programs'],
-  ['a hot key that is written', HOT, 'a hot shard', 'Spread the writes'],
-  ['the same at one worker', { ...HOT, workers: 1, spinning: 0, parked: 0 }, 'a hot shard', 'Spread the writes'],
-  ['few writes that stop many reads', { ...HOT, writes: 0.01, spinning: 0.2 }, 'a hot shard', 'Spread the writes'],
-  ['commands that wait in all shards', { ...LARGE, parked: 0.6 }, 'a hot shard', 'more shards'],
-  ['a single shard with collisions', { ...HOT, shards: 1, spinning: 0.3 }, 'a hot shard', 'more shards'],
-  ['replies that wait for syncs', { fsync: 'always', syncing: 0.6, serverCores: 1 }, 'the disk', 'share a sync'],
-  ['syncs that fall behind', { ...SPARE, syncing: 0.97 }, 'the disk', 'faster disk'],
-  ['slow syncs in the background', { ...SPARE, syncing: 0.6 }, 'the clients', 'more connections'],
-  ['a saturated generator', { generatorBusy: 0.97 }, 'the clients', '--load-threads'],
-  ['the same beside syncs', { generatorBusy: 0.97, fsync: 'always', syncing: 0.9 }, 'the clients', '--load-threads'],
-  ['one client without a pipeline', { ...SPARE, clients: 1, pipeline: 1 }, 'the clients', 'Use pipelines'],
-  ['one client that keeps a worker busy', { clients: 1, workers: 1 }, 'the clients', 'more connections'],
-])('%s', (_, changes, name, advice) => {
-  expect(limitOf({ ...BUSY, ...changes })).toMatchObject({ name, advice: expect.stringContaining(advice) });
+test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind'], string]>([
+  ['spread writes', {}, 'cores', 'more cores'],
+  ['single commands', { pipeline: 1, generatorBusy: 0.85 }, 'cores', 'Send pipelines'],
+  ['MSET in all shards', { parked: 0.27, hottestBusy: 0.73, serverCores: 1.8 }, 'cores', 'more cores'],
+  ['busy workers beside free cores', LARGE, 'cores', 'setting workers'],
+  ['a hot key that is only read', { ...HOT, changes: 0 }, 'cores', 'more cores'],
+  ['a hot key that is read, behind a slow thread', { ...HOT, changes: 0, parked: 0.5 }, 'cores', 'more cores'],
+  ['a hot key with few writes', { ...HOT, changes: 10_000 }, 'cores', 'more cores'],
+  ['a hot key whose commands take little of the time', { ...HOT, hottestBusy: 0.1 }, 'cores', 'more cores'],
+  ['a single shard without collisions', { ...HOT, shards: 1 }, 'cores', 'more cores'],
+  ['syncs beside busy workers', { ...LARGE, diskWaits: { always: 0.95 } }, 'cores', 'more cores'],
+  ['a machine that others fill', { serverCores: 0.3, freeCores: 0 }, 'cores', 'other programs'],
+  ['a hot key that is written', HOT, 'hot-shard', 'Spread the writes'],
+  ['the same at one worker', { ...HOT, maxWorkers: 1, spinning: 0, parked: 0 }, 'hot-shard', 'Spread the writes'],
+  ['few writes that stop many reads', { ...HOT, changes: 10_000, spinning: 0.2 }, 'hot-shard', 'Spread the writes'],
+  ['commands that wait in all shards', { ...LARGE, parked: 0.6 }, 'hot-shard', 'more shards'],
+  ['a single shard with collisions', { ...HOT, shards: 1, spinning: 0.3 }, 'hot-shard', 'more shards'],
+  ['replies that wait for syncs', { diskWaits: { always: 0.6 }, serverCores: 1 }, 'disk', 'share a sync'],
+  ['syncs that fall behind', { ...SPARE, diskWaits: { fsync: 0.97 } }, 'disk', 'faster disk'],
+  ['slow syncs in the background', { ...SPARE, diskWaits: { fsync: 0.6 } }, 'clients', 'more connections'],
+  ['a saturated generator', { generatorBusy: 0.97 }, 'clients', '--load-threads'],
+  ['the same beside syncs', { generatorBusy: 0.97, diskWaits: { always: 0.9 } }, 'clients', '--load-threads'],
+  ['one client without a pipeline', { ...SPARE, clients: 1, pipeline: 1 }, 'clients', 'Use pipelines'],
+  ['one client that keeps a worker busy', { clients: 1, maxWorkers: 1 }, 'clients', 'more connections'],
+  ['one busy connection among idle ones', { ...LARGE, busyWorkers: 1, serverCores: 1 }, 'clients', 'more connections'],
+  ['a CPU quota', { ...LARGE, serverCores: 2 }, 'cores', 'CPU limit'],
+  ['health checks on a full machine', { ...SPARE, commands: 2, freeCores: 0 }, 'idle', 'under load'],
+  ['a tracked hot key', key(0.9, 0.9), 'hot-key', 'Split the key'],
+  ['a hot key beside large values', key(0.7, 0.1), 'hot-key', 'Split the key'],
+  ['a hot key in the only shard', { ...key(1, 1), shards: 1 }, 'hot-key', 'Split the key'],
+  ['a cold key with one interrupted call', key(0.7, 0.001), 'hot-shard', 'No single key'],
+  ['half of the work in one of eight shards', { ...LARGE, ...HOT, hottestShare: 0.5 }, 'hot-shard', 'HOTKEYS'],
+  ['a slow command on a hot key', { ...key(1, 1), ...slow(0.6, 1) }, 'slow-command', 'SLOWLOG'],
+  ['a few slow calls among many fast ones', slow(0.6, 0.001), 'slow-command', 'SLOWLOG'],
+  ['calls that the scheduler interrupts', { ...slow(0.6, 0.001), serverCores: 0.6 }, 'cores', 'other programs'],
+  ['slow calls that take little time', slow(0.05, 1), 'cores', 'more cores'],
+  ['an endless script', { notReady: { 'busy-script': '' } }, 'slow-command', 'SCRIPT KILL'],
+  ['a command that still runs', { ...SPARE, commands: 0, notReady: { stuck: '' } }, 'slow-command', 'the log'],
+  ['a full disk', { notReady: { 'disk-full': '' } }, 'disk', 'Free space'],
+  ['a slow Raft log', { ...SPARE, diskWaits: { consensus_log: 0.8 } }, 'disk', 'share a sync'],
+  ['CLIENT PAUSE', { ...SPARE, commands: 0, isPaused: true }, 'clients', 'UNPAUSE'],
+  ['refused writes', { oomErrors: 5, changes: 0 }, 'memory', 'maxmemory'],
+  ['many evictions', { evictedKeys: 5e5 }, 'memory', 'hit ratio'],
+  ['writes that wait for a snapshot', { throttledWrites: 50, changes: 100 }, 'memory', 'snapshot-memory'],
+  ['rare evictions and errors', { evictedKeys: 50, oomErrors: 1 }, 'cores', 'more cores'],
+])('%s', (_, { generatorBusy = 0, ...changes }, kind, advice) => {
+  expect(limitOf({ ...BUSY, ...changes }, generatorBusy)).toMatchObject({
+    kind,
+    nextStep: expect.stringContaining(advice),
+  });
 });
 
-test('the report has the figures, without idle cores that the system does not count', () => {
-  expect(limitSentences({ ...BUSY, ...HOT, idleCores: Number.POSITIVE_INFINITY }).join('\n')).toMatch(
-    /^The limit is a hot shard\. .*100 % of the work.* 60 % .*1\.4 used by the server\. .*29\.0 commands per hold/s,
-  );
+test('a key cannot send escape sequences to the terminal', () => {
+  expect(keyText({ key: '\x1b[2J\x9b', cpu: 1, net: 1 })).toContain('"\\x1b[2J\\x9b"');
+});
+
+test('key shares are scaled by the sample ratio, and a key that enters the ranking brings no earlier load', () => {
+  const session = (total: number, keys: unknown[]) => {
+    const fields = { 'tracking-active': 1, 'sample-ratio': 10, 'collection-start-time-unix-ms': 5 };
+    return parseHotKeys([
+      [...Object.entries(fields).flat(), 'net-bytes-all-commands-all-slots', total, 'by-net-bytes', keys],
+    ]);
+  };
+  const shares = keySharesBetween(session(9000, ['a', 100, 'b', 90]), session(10_000, ['a', 150, 'c', 91]));
+  expect(shares).toMatchObject([
+    { key: 'a', net: 0.5 },
+    { key: 'c', net: 0.01 },
+  ]);
 });
 
 test('the figures are those of the time between two readings', () => {
   const reading = (n: number) => ({
-    ms: 2000 * n,
+    clients: 10,
+    hotKeys: null,
     info: infoFields(
       [
         `used_cpu_sys:${n}`,
         `used_cpu_user:${2 * n}`,
         `eventloop_duration_sum:${4e6 * n}`,
-        `aof_fsync_usec:${5e5 * n}`,
+        `process_uptime_usec:${2e6 * n}`,
+        'available_cores:4',
+        `machine_cpu_ms:idle=${1000 * n},total=${8000 * n}`,
+        `worker0_busy_usec:${1e6 * n}`,
+        `worker1_busy_usec:${5e5 * n}`,
+        `cmdstat_keys:calls=${8 * n}`,
+        `slow_calls_keys:calls=${2 * n},usec=${1e6 * n}`,
+        `disk_wait_fsync:total_ms=${400 * n},current_ms=${100 * n}`,
         `latch_spin_usec:${4e5 * n}`,
         `latch_wait_usec:${4e6 * n}`,
         `latch_holds:${10 * n}`,
@@ -78,9 +136,14 @@ test('the figures are those of the time between two readings', () => {
       ].join('\r\n'),
     ),
   });
-  expect(serverEvidence(reading(1), reading(2), 10)).toEqual({
+  expect(evidenceBetween(reading(1), reading(2))).toMatchObject({
+    freeCores: 0.5,
+    busyWorkers: 0.75,
+    busiestWorker: 0.5,
+    hottestShard: 1,
+    slowCalls: [{ name: 'keys', calls: 2, share: 0.25, load: 0.5 }],
     serverCores: 1.5,
-    syncing: 0.25,
+    diskWaits: { fsync: 0.25 },
     spinning: 0.1,
     parked: 0.2,
     commandsPerHold: 8,

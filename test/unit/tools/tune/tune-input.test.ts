@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { keysThatFit } from '../../../../src/tools/tune/machine-capacity.ts';
 import { adviceFor, type MachineFacts } from '../../../../src/tools/tune/machine-facts.ts';
-import { activeClients, workloadBetween } from '../../../../src/tools/tune/recorder.ts';
+import { activeClients, hotKeysOf, workloadBetween } from '../../../../src/tools/tune/recorder.ts';
 import { parseTuneOptions } from '../../../../src/tools/tune/tune-options.ts';
 import { USUAL_WORKLOAD } from '../../../../src/tools/tune/workload.ts';
 
@@ -15,6 +15,9 @@ test.each([
   ['--fsync never', 'always or everysec'],
   ['--tls', 'needs --record'],
   ['--record a:1 --workload b', 'not both'],
+  ['--live a:1 --mix get', '--mix cannot be used with --live'],
+  ['--hot-keys 3', 'needs --hot-percent'],
+  ['--hot-percent 101', 'from 0 to 100'],
   ['--port 6379', '--port'],
 ])('rejects %s', (line, reason) => {
   expect(() => parseTuneOptions(line.split(' '))).toThrow(reason);
@@ -40,6 +43,15 @@ test.each([
 test('idle clients, replicas, subscribers and the recorder do not count', () => {
   const list = ['0 flags=N', '3 flags=N', '2 flags=b', '99 flags=N', '0 flags=S', '0 flags=P'];
   expect(activeClients(list.map((rest) => `id=1 idle=${rest} db=0`).join('\n'), 10)).toBe(2);
+});
+
+test.each([
+  [[1], 1, 100],
+  [[0.2, 0.2, 0.2, 0.001], 3, 60],
+  [[0.8, 0.02, 0.02], 1, 84],
+  [[0.002, 0.002], 1, 0],
+])('traffic shares of %j are %i hot keys with %i percent', (shares, hotKeys, hotPercent) => {
+  expect(hotKeysOf(shares.map((net) => ({ key: '', cpu: 0, net })))).toEqual({ hotKeys, hotPercent });
 });
 
 const GOOD: MachineFacts = {

@@ -1,0 +1,48 @@
+/** Formats the evidence for an operator. */
+import type { Evidence } from './evidence.ts';
+import type { KeyShare } from './hot-key-shares.ts';
+
+const MAX_KEY_BYTES = 100;
+/** A key with a smaller share may lead the ranking by chance. */
+const MIN_KEY_SHARE = 0.05;
+
+/** Formats a share without its sign, in whole percent. */
+export const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
+
+/** Formats a number as an integer with thousands separators. */
+export const integer = (number: number) => Math.round(number).toLocaleString('en');
+
+/** Describes a key's load. Clients choose the name, so it is shortened, and escaped to be safe on a terminal. */
+export function keyText({ key, cpu, net }: KeyShare): string {
+  const escaped = key
+    .slice(0, MAX_KEY_BYTES)
+    .replace(/[^ -~]|["\\]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  const name = `"${escaped}"${key.length > MAX_KEY_BYTES ? '...' : ''}`;
+  return `${name} had ${percent(cpu)} of the command time and ${percent(net)} of the traffic`;
+}
+
+function keysText({ keys }: Evidence): string {
+  if (keys === null) return 'not tracked';
+  return keys.length > 0 && keys[0].net >= MIN_KEY_SHARE ? keyText(keys[0]) : 'none stands out';
+}
+
+/** Returns one line for each resource, so that the reader can judge a close case. */
+export function evidenceLines(seen: Evidence): string[] {
+  const [slow] = seen.slowCalls;
+  const waits = Object.entries(seen.diskWaits).filter(([, share]) => share >= 0.01);
+  return [
+    ...Object.values(seen.notReady).map((text) => `Not ready: ${text}`),
+    `Clients: ${integer(seen.clients)} connected, ${integer(seen.commands / seen.seconds)} commands/s, ` +
+      `${seen.pipeline.toFixed(1)} per socket read.`,
+    `Workers: ${seen.busyWorkers.toFixed(1)} of ${seen.maxWorkers} busy, the busiest ${percent(seen.busiestWorker)}.`,
+    `Cores: ${seen.serverCores.toFixed(1)} used by the server, ${seen.freeCores.toFixed(1)} free.`,
+    `Shards: the busiest of ${seen.shards} had ${percent(seen.hottestShare)} of the command time, ` +
+      `and was busy ${percent(seen.hottestBusy)} of the time.`,
+    `Latches: ${seen.commandsPerHold.toFixed(1)} commands per hold. ` +
+      `Time lost to them: workers ${percent(seen.spinning)}, clients ${percent(seen.parked)}.`,
+    `Keys: ${keysText(seen)}.`,
+    `Calls of 1 ms or more: ${slow ? `${slow.name.toUpperCase()} took ${percent(slow.load)} of a worker` : 'none'}.`,
+    `Disk waits: ${waits.map(([cause, share]) => `${cause} ${percent(share)}`).join(', ') || 'none'}.`,
+    `Memory: ${integer(seen.evictedKeys)} keys evicted, ${integer(seen.oomErrors)} OOM errors.`,
+  ];
+}

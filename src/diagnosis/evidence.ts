@@ -1,0 +1,180 @@
+/** Computes what a server did between two samples of its cumulative statistics. */
+import { type HotKeysSession, type KeyShare, keySharesBetween } from './hot-key-shares.ts';
+
+export interface ServerSample {
+  /** The fields of INFO: the default sections, `commandstats`, `shards` and `load`. */
+  readonly info: ReadonlyMap<string, string>;
+  /** Null if there is no HOTKEYS session, or if the observer did not read it. */
+  readonly hotKeys: HotKeysSession | null;
+  /** The number of connected clients, without the observer's connections. */
+  readonly clients: number;
+}
+
+/** The calls of one command that took a millisecond or more. */
+interface SlowCalls {
+  readonly name: string;
+  readonly calls: number;
+  /** The share of the command's calls that were slow. */
+  readonly share: number;
+  /** The mean number of workers that ran such a call. */
+  readonly load: number;
+}
+
+/** Counts and means of an interval. Shares go from 0 to 1. */
+export interface Evidence {
+  readonly seconds: number;
+  readonly clients: number;
+  /** The number of commands, without housekeeping. */
+  readonly commands: number;
+  /** Commands per read from a socket. */
+  readonly pipeline: number;
+  /** The number of changes to the data. */
+  readonly changes: number;
+  readonly maxWorkers: number;
+  /** The shares of the time in which the event loops were busy: their sum, and the highest one. */
+  readonly busyWorkers: number;
+  readonly busiestWorker: number;
+  /** The cores that the server used, and the idle cores that it could also have used. */
+  readonly serverCores: number;
+  readonly freeCores: number;
+  /** The share of the workers' busy time in which they spun for latches. */
+  readonly spinning: number;
+  /** The share of the clients' time in which their command was parked behind a busy latch. */
+  readonly parked: number;
+  readonly commandsPerHold: number;
+  readonly shards: number;
+  /** The busiest shard: its number, its share of all command time, and the share of the time in which it was busy. */
+  readonly hottestShard: number;
+  readonly hottestShare: number;
+  readonly hottestBusy: number;
+  /** The hottest keys, or null if keys were not tracked. */
+  readonly keys: readonly KeyShare[] | null;
+  /** Sorted by load, highest first. */
+  readonly slowCalls: readonly SlowCalls[];
+  /** The seconds of waiting per second, by the cause in INFO's `disk_wait_<cause>`. */
+  readonly diskWaits: Readonly<Record<string, number>>;
+  readonly oomErrors: number;
+  readonly evictedKeys: number;
+  /** The writes that waited because a snapshot had reached its memory limit. */
+  readonly throttledWrites: number;
+  /** The reasons of INFO health at the end of the interval, each with its text. */
+  readonly notReady: Readonly<Record<string, string>>;
+  readonly isPaused: boolean;
+}
+
+/** Matches the commands, and their subcommands, that monitoring tools, replicas and new connections send. */
+export const HOUSEKEEPING =
+  /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|hotkeys|cluster|role|dbsize)(\||$)/;
+/** The observer itself calls a housekeeping command at most this often in an interval. */
+const OBSERVER_CALLS = 2;
+
+const sumOf = (numbers: number[]) => numbers.reduce((sum, number) => sum + number, 0);
+const shareOf = (part: number, whole: number) => (whole > 0 ? Math.min(1, part / whole) : 0);
+
+/** Returns the number in a field, or in one part of a field such as `calls=3,usec=9`. A missing number is 0. */
+function numberOf({ info }: ServerSample, field: string, part?: string): number {
+  const text = info.get(field) ?? '';
+  return Number(part === undefined ? text : new RegExp(`(?:^|,)${part}=([^,]*)`).exec(text)?.[1]) || 0;
+}
+
+class Interval {
+  readonly before: ServerSample;
+  readonly after: ServerSample;
+  readonly micros: number;
+
+  constructor(before: ServerSample, after: ServerSample) {
+    this.before = before;
+    this.after = after;
+    this.micros = this.delta('process_uptime_usec');
+  }
+
+  delta(field: string, part?: string): number {
+    return numberOf(this.after, field, part) - numberOf(this.before, field, part);
+  }
+
+  /** Returns the first group of `pattern` for each field name that matches. */
+  names(pattern: RegExp): string[] {
+    return [...this.after.info.keys()].flatMap((field) => pattern.exec(field)?.[1] ?? []);
+  }
+}
+
+function commandEvidence(interval: Interval) {
+  const callsOf = (name: string) => interval.delta(`cmdstat_${name}`, 'calls');
+  const names = interval.names(/^cmdstat_(.+)/);
+  const commands = sumOf(names.filter((name) => !HOUSEKEEPING.test(name)).map(callsOf));
+  const slowCalls = names.map((name) => {
+    const [calls, micros] = ['calls', 'usec'].map((part) => interval.delta(`slow_calls_${name}`, part));
+    return { name, calls, share: shareOf(calls, callsOf(name)), load: micros / interval.micros };
+  });
+  return {
+    commands,
+    pipeline: Math.max(1, commands / Math.max(1, interval.delta('total_reads_processed'))),
+    changes: interval.delta('total_changes'),
+    slowCalls: slowCalls
+      .filter(({ name, calls }) => calls > (HOUSEKEEPING.test(name) ? OBSERVER_CALLS : 0))
+      .sort((a, b) => b.load - a.load),
+  };
+}
+
+function cpuEvidence(interval: Interval) {
+  const { after, micros } = interval;
+  const busy = interval.names(/^(worker\d+_busy_usec)$/).map((field) => shareOf(interval.delta(field), micros));
+  const serverCores = (1e6 * (interval.delta('used_cpu_sys') + interval.delta('used_cpu_user'))) / micros;
+  // Some sandboxes do not count the CPU time of the machine.
+  const isCounted = interval.delta('machine_cpu_ms', 'total') > 0;
+  const idleCores = isCounted ? (1000 * interval.delta('machine_cpu_ms', 'idle')) / micros : Infinity;
+  return {
+    maxWorkers: numberOf(after, 'available_workers'),
+    busyWorkers: sumOf(busy),
+    busiestWorker: Math.max(0, ...busy),
+    serverCores,
+    freeCores: Math.max(0, Math.min(idleCores, numberOf(after, 'available_cores') - serverCores)),
+  };
+}
+
+function shardEvidence(interval: Interval, clients: number) {
+  const busy = interval.names(/^(shard\d+)$/).map((field) => interval.delta(field, 'busy_usec'));
+  const hottest = Math.max(0, ...busy);
+  return {
+    shards: busy.length,
+    hottestShard: busy.indexOf(hottest),
+    hottestShare: shareOf(hottest, sumOf(busy)),
+    hottestBusy: shareOf(hottest, interval.micros),
+    spinning: shareOf(interval.delta('latch_spin_usec'), interval.delta('eventloop_duration_sum')),
+    parked: shareOf(interval.delta('latch_wait_usec'), clients * interval.micros),
+    commandsPerHold: interval.delta('latch_commands') / Math.max(1, interval.delta('latch_holds')),
+  };
+}
+
+/** Includes the running waits, because a disk that hangs finishes no wait. */
+function diskWaits(interval: Interval): Evidence['diskWaits'] {
+  const waits = interval.names(/^disk_wait_(.+)/).map((cause) => {
+    const ms = sumOf(['total_ms', 'current_ms'].map((part) => interval.delta(`disk_wait_${cause}`, part)));
+    return [cause, (1000 * ms) / interval.micros];
+  });
+  return Object.fromEntries(waits);
+}
+
+/** Returns null if the samples cannot be compared: after a restart or CONFIG RESETSTAT, or without INFO load. */
+export function evidenceBetween(before: ServerSample, after: ServerSample): Evidence | null {
+  const interval = new Interval(before, after);
+  const { info } = after;
+  const isSameRun = before.info.get('run_id') === info.get('run_id');
+  if (!isSameRun || interval.micros <= 0 || interval.delta('stat_resets') !== 0) return null;
+  const clients = Math.max(before.clients, after.clients);
+  const reasons = info.get('not_ready_reasons')?.match(/[^,]+/g) ?? [];
+  return {
+    seconds: interval.micros / 1e6,
+    clients,
+    ...commandEvidence(interval),
+    ...cpuEvidence(interval),
+    ...shardEvidence(interval, clients),
+    keys: keySharesBetween(before.hotKeys, after.hotKeys),
+    diskWaits: diskWaits(interval),
+    oomErrors: interval.delta('errorstat_OOM', 'count'),
+    evictedKeys: interval.delta('evicted_keys'),
+    throttledWrites: interval.delta('snapshot_throttled_writes') + numberOf(before, 'snapshot_waiting_writes'),
+    notReady: Object.fromEntries(reasons.map((one) => [one, info.get(`not_ready_${one.replaceAll('-', '_')}`) ?? ''])),
+    isPaused: info.get('paused_reason') === 'client_pause',
+  };
+}

@@ -1,0 +1,51 @@
+/** Finds the limit of a running server, or of a trial server under full load. The rules are in src/diagnosis. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { BUSY_SCRIPT, type Diagnosis, diagnose } from '../../diagnosis/limit.ts';
+import { renewData, type TestBed } from './comparison.ts';
+import { askInfo, type ServerAccess, withLink, withServer } from './server-questions.ts';
+import { type Observation, watch } from './server-watch.ts';
+import type { TrialSettings } from './trial-settings.ts';
+
+export type LimitReport = Diagnosis & Pick<Observation, 'notes'>;
+
+/** The part of the time in which the server compiles its code and spreads the connections. */
+const WARM_SHARE = 0.5;
+/** Both samples are taken under load, because workers report some figures only ten times a second. */
+const WATCH_SHARE = 0.4;
+
+function reportOf({ before, after, notes }: Observation, generatorBusy?: number): LimitReport {
+  const diagnosis = diagnose(before, after, generatorBusy);
+  if (diagnosis === null) throw new Error('the statistics were reset in the meantime');
+  return { ...diagnosis, notes };
+}
+
+/** Watches a server while `during` runs, for about `seconds`. Throws if the server is not Skein or refuses INFO. */
+export function findLiveLimit(server: ServerAccess, seconds: number, during: () => Promise<unknown>) {
+  return withServer(server, async (link): Promise<LimitReport> => {
+    if ((await askInfo(link, 'load')).size === 0)
+      throw new Error('the server has no INFO load, so it is not Skein or is an older version. Try --record');
+    return reportOf(await watch(link, seconds, during));
+  }).catch((error: Error): LimitReport => {
+    if (!error.message.startsWith('INFO failed: BUSY ')) throw error;
+    return { ...BUSY_SCRIPT, notes: [error.message] };
+  });
+}
+
+/** Starts a server with these settings, and loads it for about `ms`. */
+export async function findTrialLimit(bed: TestBed, settings: TrialSettings, ms: number): Promise<LimitReport> {
+  const { servers, generator, workload } = bed;
+  try {
+    const target = await servers.start(settings);
+    await renewData(target, workload);
+    const watching = withLink(target, async (link) => {
+      await pause(WARM_SHARE * ms);
+      return watch(link, (WATCH_SHARE * ms) / 1000, () => pause(WATCH_SHARE * ms));
+    });
+    const [run, seen] = await Promise.all([generator.measure(target, workload, ms, WARM_SHARE * ms), watching]);
+    // The generator's own INFO connection must not count as a client.
+    const [before, after] = [seen.before, seen.after].map((sample) => ({ ...sample, clients: workload.clients }));
+    return reportOf({ ...seen, before, after }, run.generatorBusy);
+  } finally {
+    await servers.stopAll();
+  }
+}
