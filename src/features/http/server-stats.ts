@@ -10,7 +10,7 @@ import { unixMsOf } from '../../engine/stats/info-source.ts';
 import type { Figures } from './command-connection.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
-const INFO_SECTIONS = ['default', 'commandstats'];
+const INFO_SECTIONS = ['default', 'commandstats', 'shards', 'load'];
 
 /**
  * Sends the figures or their history as JSON, and status 404 for any other path. It does not check the user's rights.

@@ -60,6 +60,32 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     expect(await card.textContent()).toContain('Limit1 MBUsed977 KB');
   });
 
+  test('names the limit, and the hot key once keys are tracked', async () => {
+    const own = await tests.startServer({ options: { maxmemory: 1 } });
+    const writer = await own.server.connect();
+    const page = await tests.open(own.address);
+    const card = page.getByRole('region', { name: 'Diagnosis' });
+    const shows = (text: string) =>
+      waitUntil(text, async () => {
+        await writer.call('INCR', 'counter');
+        return (await card.textContent())!.includes(text);
+      });
+    await shows('The limit is memory.');
+    await writer.must('CONFIG', 'SET', 'maxmemory', 0);
+    // A busy machine cannot saturate a shard, so the page is told that shard 0 was busy all the time.
+    await page.route('**/figures', async (route) => {
+      const json = (await (await fetch(new URL('/figures', own.address))).json()) as { info: string };
+      const uptime = /process_uptime_usec:(\d+)/.exec(json.info)![1];
+      json.info = json.info.replace(/(?<=^shard(\d):.*busy_usec=)\d+/gm, (_, shard) => (shard === '0' ? uptime : '0'));
+      await route.fulfill({ json });
+    });
+    await page.reload();
+    await shows('The limit is a hot shard.');
+    await writer.must('HOTKEYS', 'START', 'METRICS', 2, 'CPU', 'NET');
+    await shows('The limit is a hot key."counter" had 100 %');
+    await page.unrouteAll({ behavior: 'wait' });
+  });
+
   test('lists the clients, and disconnects one', async () => {
     const other = await server.connect();
     await other.must('CLIENT', 'SETNAME', 'unwanted');

@@ -1,6 +1,9 @@
 /** Asks the server for its statistics once a second, for as long as somebody is signed in. */
 
 import { signal } from '@preact/signals';
+import type { ServerSample } from '../../../../diagnosis/evidence.ts';
+import { type HotKeysSession, parseHotKeys } from '../../../../diagnosis/hot-key-shares.ts';
+import { type Diagnosis, diagnose } from '../../../../diagnosis/limit.ts';
 import type { Sample } from '../load-sample.ts';
 import { SampleHistory } from './sample-history.ts';
 import { CommandError, LoginError, type NotReady, type ServerApi } from './server-api.ts';
@@ -11,6 +14,10 @@ const EVERY_MS = 1000;
 const AVERAGED = 10;
 /** A page that nobody sees still collects samples for its longer ranges. */
 const EVERY_MS_HIDDEN = 10_000;
+
+type Snapshot = ServerSnapshot & Pick<ServerSample, 'hotKeys'>;
+
+const sampleOf = ({ info, clients, hotKeys }: Snapshot): ServerSample => ({ info: info.fields, clients, hotKeys });
 
 export interface LiveState {
   /** The latest snapshot, or null before the first answer. */
@@ -29,13 +36,16 @@ export class LiveStats {
   readonly state = signal<LiveState>({ now: null, before: null, failure: null });
   /** The reasons why the server is not ready. */
   readonly reasons = signal<readonly NotReady[]>([]);
+  /** What limits the server, or null if the latest snapshots are missing or cannot be compared. */
+  readonly diagnosis = signal<Diagnosis | null>(null);
   readonly history = new SampleHistory();
   private readonly api: ServerApi;
   private readonly onLoginRefused: (error: LoginError) => void;
   /** The last snapshots of the same run of the server, oldest first. */
-  private recent: ServerSnapshot[] = [];
+  private recent: Snapshot[] = [];
   private timer = 0;
   private hasHistory = false;
+  private mayReadHotKeys = true;
   private isStopped = false;
 
   constructor(api: ServerApi, onLoginRefused: (error: LoginError) => void) {
@@ -64,16 +74,31 @@ export class LiveStats {
       await this.askReadiness();
       if (!this.hasHistory) this.history.begin((await this.api.history()) as Sample[]);
       this.hasHistory = true;
-      this.accept(await takeSnapshot(this.api));
+      this.accept({ ...(await takeSnapshot(this.api)), hotKeys: await this.readHotKeys() });
     } catch (error) {
       if (this.isStopped) return;
       if (error instanceof LoginError) return this.onLoginRefused(error);
       this.history.interrupt();
+      this.diagnosis.value = null;
       this.state.value = { ...this.state.value, failure: error instanceof Error ? error : new Error(String(error)) };
     }
     if (this.isStopped) return;
     const everyMs = document.hidden || this.isForbidden() ? EVERY_MS_HIDDEN : EVERY_MS;
     this.timer = setTimeout(() => void this.poll(), Math.max(100, everyMs - (performance.now() - began)));
+  }
+
+  /** Reads HOTKEYS only while it can change the verdict, so that the page usually runs no command. */
+  private async readHotKeys(): Promise<HotKeysSession | null> {
+    const kind = this.diagnosis.value?.kind;
+    if (!this.mayReadHotKeys || (kind !== 'hot-shard' && kind !== 'hot-key')) return null;
+    try {
+      return parseHotKeys(await this.api.run(['HOTKEYS', 'GET']));
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      // The evidence then says that keys were not tracked. The server logs each NOPERM, so the page asks only once.
+      this.mayReadHotKeys = !error.isForbidden;
+      return null;
+    }
   }
 
   /** The reasons stay if only the statistics fail: a member without a group answers nothing but the health checks. */
@@ -95,7 +120,7 @@ export class LiveStats {
     return failure instanceof CommandError && failure.isForbidden;
   }
 
-  private accept(now: ServerSnapshot): void {
+  private accept(now: Snapshot): void {
     const last = this.recent.at(-1);
     // After a restart, and after the clock was set back, there is nothing to compare with.
     if (last?.runId !== now.runId || last.timeMs >= now.timeMs) {
@@ -106,5 +131,6 @@ export class LiveStats {
     const before = this.recent[0] ?? null;
     this.recent = [...this.recent, now].slice(-AVERAGED);
     this.state.value = { now, before, failure: null };
+    this.diagnosis.value = before && diagnose(sampleOf(before), sampleOf(now));
   }
 }

@@ -35,7 +35,7 @@ export interface ServerSnapshot extends Stats {
 
 /** The fields in a text of INFO, without their sections. A missing field reads as '' or 0. */
 export class InfoFields {
-  private readonly fields: ReadonlyMap<string, string>;
+  readonly fields: ReadonlyMap<string, string>;
 
   constructor(text: string) {
     const lines = text.split('\r\n').filter((line) => line.includes(':') && !line.startsWith('#'));
