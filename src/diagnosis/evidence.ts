@@ -64,7 +64,7 @@ export interface Evidence {
 
 /** Matches the commands, and their subcommands, that monitoring tools, replicas and new connections send. */
 export const HOUSEKEEPING =
-  /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|hotkeys|cluster|role|dbsize)(\||$)/;
+  /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|hotkeys|role|dbsize)(\||$)/;
 /** The observer itself calls a housekeeping command at most this often in an interval. */
 const OBSERVER_CALLS = 2;
 

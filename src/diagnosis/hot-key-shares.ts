@@ -1,6 +1,6 @@
 /** Derives each hot key's share of the load from replies of HOTKEYS GET. */
 
-/** One metric of a HOTKEYS session. The sums of the keys are scaled by the sample ratio, so they compare with `total`. */
+/** One metric of a HOTKEYS session. The keys' sums are scaled by the sample ratio, so they compare with `total`. */
 interface Ranking {
   readonly total: number;
   readonly sums: ReadonlyMap<string, number>;

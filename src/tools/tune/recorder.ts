@@ -75,7 +75,7 @@ export function workloadBetween(
   const grown: Growth = (field) => numberOf(after, field) - numberOf(before, field);
   if (grown('total_commands_processed') < 0) throw new Error('the statistics were reset during the recording');
   const all = callsOf(after, grown);
-  const calls = all.filter(([name]) => !HOUSEKEEPING.test(name));
+  const calls = all.filter(([name]) => !HOUSEKEEPING.test(name) && name !== 'cluster');
   const mix = Object.fromEntries(calls.filter(([name]) => IMITATIONS.has(name)));
   const notImitated = Object.fromEntries(calls.filter(([name]) => !IMITATIONS.has(name)));
   if (calls.length === 0) throw new Error('the server ran no commands of applications. Record while it is under load');
