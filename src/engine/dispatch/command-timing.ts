@@ -220,10 +220,11 @@ export class CommandTiming {
     this.record(command, args, ms, this.isExact(command.id), client, replyBytes, caller);
   }
 
-  /** Ends an untimed call that has turned out to be large. Its duration is an estimate, so the statistics omit it. */
+  /** Ends an untimed call that has turned out to be large. Its duration is an estimate, so the means omit it. */
   endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
     const began = this.lastReadingMs;
     const ms = caller === CALLER.client ? this.stop(began) : this.now() - began;
+    this.deps.commandStats.countIfSlow(command.id, ms * 1000);
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 

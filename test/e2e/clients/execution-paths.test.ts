@@ -175,6 +175,8 @@ function testLargeRead(way: string): void {
     const words = way === 'MULTI' ? ['EXEC'] : ['HGET', 'hash', 'large'];
     await expect.poll(() => logged(words[0], 'SLOWLOG', 'GET', '-1'), EVENTUALLY).toContainEqual(words);
     expect(String(await admin.must('LATENCY', 'LATEST'))).toContain('command');
+    // An attached read occupies no worker, so it is no evidence for `skein tune --live`.
+    if (!way.includes('ownThread')) expect(await info('load')).toContain(`slow_calls_${words[0].toLowerCase()}:`);
     // The reply to a script's call does not leave the server.
     expect(await logged(words[0], 'COMMANDLOG', 'GET', '-1', 'large-reply')).toEqual(way === 'a script' ? [] : [words]);
   });
