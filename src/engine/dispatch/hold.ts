@@ -1,6 +1,6 @@
 /**
  * The execution path of pipeline batches. In a *hold*, consecutive commands of one key each run under one acquisition
- * of the latches of all their shards. Its callers are PipelineBatch for clients, and a replica for its master.
+ * of the latches of all their shards. PipelineBatch chooses the holds of clients.
  *
  *   collect ──► begin ──► run ──► end
  *
