@@ -2,6 +2,7 @@
  * A third-party web page, opened in a real browser on the machine of a server without a password, must not run commands
  * or read data.
  */
+/// <reference lib="dom" />
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';

@@ -1,3 +1,4 @@
+/// <reference lib="dom" />
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { addressOf, type Route, routeOf, VIEWS } from '../../../../../src/features/http/dashboard/page/view-route.ts';
