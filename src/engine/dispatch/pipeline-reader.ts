@@ -12,7 +12,7 @@ import type { Command, CommandTable } from '../api/command.ts';
 import type { Executor } from './executor.ts';
 
 /** This is more than the loads that a core can have outstanding, and their hold is shorter than a spin for a latch. */
-export const MAX_COMMANDS = 32;
+const MAX_COMMANDS = 32;
 /** Hashing a longer key costs no more than comparing it. */
 const MAX_COMPARED_BYTES = 64;
 /** Longer input is a pipeline, which prefetches for itself, or a long value, beside which a look-up costs little. */
