@@ -11,12 +11,14 @@
  *
  * Invariant: outside a visit, either the next one is scheduled, or the ring has no work and will signal when it has.
  */
+
 import net, { type Socket } from 'node:net';
 import type { Host } from '../../../env/host.ts';
 import { IoUring, NoUringError } from '../../../env/io-uring.ts';
 import { socketFd } from '../node-internals/handles.ts';
 import { type ByteSink, isEncrypted, ReadBuffer, watchForClose } from '../socket-adoption.ts';
 import { type ClientSocket, NO_TURN_LISTENER, type Transport, TurnTasks } from '../transport.ts';
+import { SleepMeter } from './sleep-meter.ts';
 import { OPERATION, UringQueue } from './uring-queue.ts';
 import { UringSocket } from './uring-socket.ts';
 
@@ -26,7 +28,6 @@ const STAY_MS = 1;
 /** One worker's Transport, with a ring of its own. The constructor throws NoUringError if io_uring cannot be used. */
 export class UringTransport implements Transport {
   readonly name = 'uring';
-  waitedMs = 0;
   waits = 0;
   listener = NO_TURN_LISTENER;
   private readonly host: Host;
@@ -36,6 +37,8 @@ export class UringTransport implements Transport {
   private readonly signal: Socket;
   private readonly eventLoopFd: number;
   private readonly tasks = new TurnTasks();
+  private readonly sleepMeter = new SleepMeter();
+  private waitedInRingMs = 0;
   /** True during a visit, and while one is scheduled. */
   private isAwake = false;
   private isVisiting = false;
@@ -81,6 +84,10 @@ export class UringTransport implements Transport {
     return socket.resume();
   }
 
+  get waitedMs(): number {
+    return this.waitedInRingMs + this.sleepMeter.read();
+  }
+
   adopt(socket: Socket, makeSink: (socket: ClientSocket) => ByteSink): void {
     if (isEncrypted(socket) || (socketFd(socket) < 0 && !socket.destroyed)) return this.ofNode.adopt(socket, makeSink);
     const adopted = new UringSocket(socket, this.queue);
@@ -118,6 +125,7 @@ export class UringTransport implements Transport {
   private onSignal(): boolean {
     if (this.isAwake) return true;
     this.isAwake = true;
+    this.sleepMeter.wake();
     this.stays = this.host.clock.uptimeMs() - this.sleepsSinceMs < STAY_MS;
     this.visit();
     return true;
@@ -143,7 +151,8 @@ export class UringTransport implements Transport {
     if (this.stays) return this.scheduleVisit();
     this.ring.signals = true;
     this.sleepsSinceMs = this.host.clock.uptimeMs();
-    if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.isEmpty) return;
+    if (!this.ring.hasWork && !this.ring.hasCompletions && !this.queue.hasArrivals && this.tasks.isEmpty)
+      return this.sleepMeter.sleep();
     // Input that comes this fast is worth waiting for.
     this.stays = this.queue.hasArrivals;
     this.scheduleVisit();
@@ -187,7 +196,7 @@ export class UringTransport implements Transport {
     const { uptimeMs } = this.host.clock;
     const beganMs = uptimeMs();
     this.queue.submit(true);
-    this.waitedMs += uptimeMs() - beganMs;
+    this.waitedInRingMs += uptimeMs() - beganMs;
     this.waits++;
   }
 }
