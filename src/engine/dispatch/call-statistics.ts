@@ -71,9 +71,14 @@ export class CallStatistics {
     return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
   }
 
-  /** Returns a new `began` for another attempt of a call, so that its duration excludes the time it has waited. */
-  resumeCall(began: number): number {
-    return began === UNTIMED ? UNTIMED : this.timing.now();
+  /** Interrupts a call after an attempt that has not completed it. Returns its duration so far, or NaN if untimed. */
+  suspendCall(began: number): number {
+    return began === UNTIMED ? Number.NaN : this.timing.stop(began);
+  }
+
+  /** Returns `began` for the next attempt, so that the duration of the call excludes the time it has waited. */
+  resumeCall(spentMs: number): number {
+    return Number.isNaN(spentMs) ? UNTIMED : this.timing.now() - spentMs;
   }
 
   /**

@@ -114,6 +114,7 @@ export class CommandTiming {
   private segmentBeganMs = 0;
   private segmentTimedMs = 0;
   private segmentCalls = 0;
+  private segmentHasEstimate = false;
 
   constructor(
     commands: readonly CommandInfo[],
@@ -222,8 +223,12 @@ export class CommandTiming {
 
   /** Ends an untimed call that has turned out to be large. Its duration is an estimate, so the means omit it. */
   endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
+    // The estimate would include the script's own work. The script as a whole is always timed.
+    if (caller === CALLER.script) return;
     const began = this.lastReadingMs;
-    const ms = caller === CALLER.client ? this.stop(began) : this.now() - began;
+    const ms = this.now() - began;
+    // The time stays unexplained for the segment, because an earlier command may have been the slow one.
+    this.segmentHasEstimate = true;
     this.deps.commandStats.countIfSlow(command.id, ms * 1000);
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
@@ -241,6 +246,8 @@ export class CommandTiming {
     const { deps } = this;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
+    // An attached read occupies no worker.
+    if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
     // A command that only concerns its session leaves the shards of an earlier command in `held`.
     if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
       deps.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
@@ -299,6 +306,7 @@ export class CommandTiming {
     this.checkForReset();
     this.segmentCalls = calls;
     this.segmentTimedMs = 0;
+    this.segmentHasEstimate = false;
     this.segmentBeganMs = this.lastReadingMs = uptimeMs;
   }
 
@@ -329,7 +337,8 @@ export class CommandTiming {
     // All calls were timed, so the time was spent in parsing.
     if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
-      if (this.segmentTimedMs === 0) this.recordSlow(this.commands[id], args, untimedMs, client, 0, CALLER.client);
+      if (this.segmentTimedMs === 0 && !this.segmentHasEstimate)
+        this.recordSlow(this.commands[id], args, untimedMs, client, 0, CALLER.client);
       return now;
     }
     this.alertUntilMs = now + ALERT_MS;

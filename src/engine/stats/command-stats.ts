@@ -81,10 +81,9 @@ export class CommandStats {
     const at = command * FIELDS + (exact ? EXACT_CALLS : SAMPLED_CALLS);
     this.own[at]++;
     this.own[at + 1] += micros;
-    this.countIfSlow(command, micros);
   }
 
-  /** Adds a call to the slow calls if it has taken long enough. `timed` includes this. */
+  /** Adds a call to the slow calls if it has taken long enough. */
   countIfSlow(command: number, micros: number): void {
     if (micros < SLOW_FROM_MICROS) return;
     this.own[command * FIELDS + SLOW_CALLS]++;

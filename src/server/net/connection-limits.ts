@@ -30,6 +30,7 @@ export interface ConnectionLimits {
 /** The classes of connections, in the order of the setting client-output-buffer-limit. */
 export const OUTPUT_CLASS = { normal: 0, replica: 1, pubsub: 2 } as const;
 
+/** These limits apply until a client has logged in. The input limit fits the longest frame and one read. */
 export const MAX_ANONYMOUS_INPUT_BYTES = 1 << 20;
 export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
 /** Some data commands need a few words of the heap for each argument. */

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { RespClient } from '../../support/resp-client.ts';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
-import { blockedSender, type Sender, type Words, waysToSend } from './ways-to-send.ts';
+import { blockedSender, type Sender, type Way, type Words, waysToSend } from './ways-to-send.ts';
 
 /** More than the first calls of a command, which are always timed. */
 const CALLS = 20;
@@ -159,8 +159,21 @@ function testFailedRead(): void {
   });
 }
 
+/** Sampling leaves reads on their fast paths, unlike the observers above. */
+function testSampledRead(): void {
+  test('HOTKEYS with SAMPLE 256 finds the key of a read', async () => {
+    await admin.must('HOTKEYS', 'START', 'METRICS', 1, 'NET', 'SAMPLE', 256);
+    onTestFinished(async () => void (await admin.must('HOTKEYS', 'STOP')));
+    const hotKeys = async (): Promise<unknown> => {
+      await sender.send(Array(256).fill(['GET', 'sampled']));
+      return ((await admin.must('HOTKEYS', 'GET')) as Map<string, unknown>[])[0].get('by-net-bytes');
+    };
+    await expect.poll(hotKeys, EVENTUALLY).toContain('sampled');
+  });
+}
+
 /** HGET is timed only by sampling. No machine copies 40 MB within the threshold of a millisecond. */
-function testLargeRead(way: string): void {
+function testLargeRead(way: Way): void {
   test('a quick command that is slow for its size is in SLOWLOG, LATENCY and COMMANDLOG', async () => {
     await admin.must('HSET', 'hash', 'small', 'x', 'large', 'x'.repeat(40_000_000));
     const small: Words[] = Array(CALLS).fill(['HGET', 'hash', 'small']);
@@ -172,13 +185,16 @@ function testLargeRead(way: string): void {
       ['LATENCY', 'RESET'],
     ]);
     await sender.send([...small, ['HGET', 'hash', 'large'], ...small]);
-    const words = way === 'MULTI' ? ['EXEC'] : ['HGET', 'hash', 'large'];
+    const large: Words = ['HGET', 'hash', 'large'];
+    const words = way.outerCommand?.(large) ?? large;
     await expect.poll(() => logged(words[0], 'SLOWLOG', 'GET', '-1'), EVENTUALLY).toContainEqual(words);
     expect(String(await admin.must('LATENCY', 'LATEST'))).toContain('command');
     // An attached read occupies no worker, so it is no evidence for `skein tune --live`.
-    if (!way.includes('ownThread')) expect(await info('load')).toContain(`slow_calls_${words[0].toLowerCase()}:`);
+    if (!way.name.includes('ownThread')) expect(await info('load')).toContain(`slow_calls_${words[0].toLowerCase()}:`);
     // The reply to a script's call does not leave the server.
-    expect(await logged(words[0], 'COMMANDLOG', 'GET', '-1', 'large-reply')).toEqual(way === 'a script' ? [] : [words]);
+    expect(await logged(words[0], 'COMMANDLOG', 'GET', '-1', 'large-reply')).toEqual(
+      ['EVAL', 'FCALL'].includes(words[0]) ? [] : [words],
+    );
   });
 }
 
@@ -198,7 +214,8 @@ for (const [server, command] of [
     if (way.onlyWrites) return;
     testObservers(READ);
     testFailedRead();
-    if (command === SKEIN) testLargeRead(way.name);
+    if (command === SKEIN) testLargeRead(way);
+    if (command === SKEIN) testSampledRead();
   });
 
   describe.skipIf(command === null)(`${server}: a blocked client`, () => {

@@ -24,13 +24,22 @@ export interface Way {
   readonly isInRedis?: boolean;
   /** True if only writes can be sent this way. */
   readonly onlyWrites?: boolean;
+  /** Returns the command that SLOWLOG shows instead of a nested command with a large reply. */
+  outerCommand?(words: Words): Words;
   open(command: ServerCommand): Promise<Sender>;
 }
 
 type Send = (client: RespClient, commands: Words[], other: RespClient) => Promise<unknown>;
 
 const SCRIPT = 'redis.pcall(unpack(ARGV))';
+const LIBRARY = `#!lua name=library\nredis.register_function('run', function(_, ARGV) ${SCRIPT} end)`;
+const ALL_SLOTS: Words = ['CLUSTER', 'ADDSLOTSRANGE', '0', '16383'];
 
+const asScript = (words: Words): Words => ['EVAL', SCRIPT, '1', words[1], ...words];
+const asFunction = (words: Words): Words => ['FCALL', 'run', '1', words[1], ...words];
+const byScript: Send = (client, commands) => client.pipeline(commands.map(asScript));
+const byFunction: Send = (client, commands) =>
+  client.pipeline([['FUNCTION', 'LOAD', 'REPLACE', LIBRARY], ...commands.map(asFunction)]);
 const oneByOne: Send = async (client, commands) => {
   for (const words of commands) await client.callRaw(words);
 };
@@ -93,21 +102,31 @@ export function waysToSend(servers: ServerGroup, closers: (() => Promise<unknown
     const server = new HttpServer(await start(SKEIN, { 'http-port': httpPort }), httpPort);
     return { port: server.process.port, send: (commands) => server.run(...commands) };
   };
-  const byScript: Send = (client, commands) =>
-    client.pipeline(commands.map((words) => ['EVAL', SCRIPT, 1, words[1], ...words]));
+  const inMode = (options: (peerPort: number) => object, setUp: Words) => async (): Promise<Sender> => {
+    const server = await start(SKEIN, options(await freePort()));
+    const client = await server.connect();
+    await client.call(...setUp);
+    await waitUntil('the first write', async () => (await client.call('DEL', 'none')) === 0);
+    return { port: server.port, send: (commands) => client.pipelineRaw(commands) };
+  };
+  const raft = inMode((port) => ({ raft: 'yes', 'raft-port': port }), ['PING']);
+  const cluster = inMode((port) => ({ 'cluster-enabled': 'yes', 'cluster-port': port }), ALL_SLOTS);
   let onceNumber = 0;
   const once: Send = (client, commands) =>
     client.pipeline(commands.flatMap((words) => [['CLIENT', 'ONCE', 'session', ++onceNumber], words]));
   return [
     { name: 'one command at a time', isInRedis: true, open: byClient(oneByOne) },
     { name: 'a pipeline', isInRedis: true, open: byClient(pipelined) },
-    { name: 'MULTI', isInRedis: true, open: byClient(inTransaction) },
-    { name: 'a script', isInRedis: true, open: byClient(byScript) },
+    { name: 'MULTI', isInRedis: true, outerCommand: () => ['EXEC'], open: byClient(inTransaction) },
+    { name: 'a script', isInRedis: true, outerCommand: asScript, open: byClient(byScript) },
+    { name: 'a function', isInRedis: true, outerCommand: asFunction, open: byClient(byFunction) },
     { name: 'after CLIENT PAUSE', isInRedis: true, onlyWrites: true, open: byClient(paused) },
     { name: 'from a master', isInRedis: true, onlyWrites: true, open: byMaster(pipelined) },
     { name: 'MULTI from a master', isInRedis: true, onlyWrites: true, open: byMaster(inTransaction) },
     { name: 'CLIENT ONCE', onlyWrites: true, open: byClient(once) },
     { name: 'through a ring', open: byClient(pipelined, { workers: 2, 'cross-shard': 'ring' }) },
+    { name: 'at a Raft leader', open: raft },
+    { name: 'at a cluster node', open: cluster },
     { name: 'HTTP', open: byHttp },
     { name: 'server.db', open: byLibrary(false, false) },
     { name: 'server.db.async', open: byLibrary(false, true) },

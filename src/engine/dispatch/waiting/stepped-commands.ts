@@ -1,5 +1,6 @@
 /** Runs the steps of a waiting command (CommandSpec.steps), each under the latch of one shard. */
 
+import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Budget } from '../../api/budget.ts';
@@ -105,6 +106,7 @@ export class StepRun {
 
   private runOperation(): void {
     const { executor } = this;
+    if (ASSERTS_LATCHES) executor.latching.assertions.mayRun(executor.ctx, true);
     const { arena, index } = executor.ctx.spaces[this.shard];
     const [before, indexBefore] = [arena.mutations, index?.arena.mutations];
     try {

@@ -7,6 +7,7 @@
  */
 
 import type { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
+import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
@@ -252,6 +253,7 @@ export class WaitingCommands {
     evictor.ensureCapacityFor(item.command, item.args, item.db);
     const bits = facts.stateBits();
     const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
+    if (ASSERTS_LATCHES) executor.latching.assertions.holdsNone('after an attempt of a waiting command');
     reply.resp = resp;
     reply.max = max;
     if (outcome === REDIRECT) {

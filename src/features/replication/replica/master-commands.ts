@@ -58,6 +58,8 @@ const MAX_BATCHED_BYTES = 4096;
 const QUEUE_BYTES = 64 * 1024;
 /** It stands for any argument of SELECT that is no possible database. */
 const MAX_DATABASE = 2 ** 31 - 1;
+const WITH_PRIORITY = waitingAttempt(true);
+const WITHOUT_PRIORITY = waitingAttempt(false);
 const EXEC = Args.of('EXEC');
 
 function writesDatabase(command: Command): boolean {
@@ -99,8 +101,8 @@ export class MasterCommands implements OwingClient {
   /** Frames of the open transaction. */
   private readonly queued = new ReplyWriter(QUEUE_BYTES);
   private attempts = 0;
-  /** The result of `beginCall` while a command waits for another attempt, else null. */
-  private callBegan: number | null = null;
+  /** The result of `suspendCall` while a command waits for another attempt, else null. */
+  private suspendedMs: number | null = null;
   /** Where the next command begins. */
   private pos = 0;
   /** The end of the turn, as an uptime in ms. It is Infinity if the link is lost, and no further turn comes. */
@@ -198,7 +200,7 @@ export class MasterCommands implements OwingClient {
     const { commands, args, ends, count } = this.pipeline;
     for (let i = 0; i < count; ) {
       const mark = reply.mark();
-      const next = this.callBegan === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
+      const next = this.suspendedMs === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
       const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i], bits);
       reply.rewind(mark);
       if (this.errors.hasStopped) return DONE;
@@ -336,11 +338,11 @@ export class MasterCommands implements OwingClient {
   private call(command: Command, args: Args, bits: number): ExecutionResult {
     const { session, reply, calls } = this.deps;
     const mark = (this.replyAt = reply.pos);
-    const began = this.callBegan === null ? this.beginCall(command, args) : calls.resumeCall(this.callBegan);
+    const began = this.suspendedMs === null ? this.beginCall(command, args) : calls.resumeCall(this.suspendedMs);
     this.running = command;
-    const outcome = this.execute(command, args, bits, waitingAttempt(this.wantsPriority));
+    const outcome = this.execute(command, args, bits, this.wantsPriority ? WITH_PRIORITY : WITHOUT_PRIORITY);
     this.running = null;
-    this.callBegan = outcome === DONE ? null : began;
+    this.suspendedMs = outcome === DONE ? null : calls.suspendCall(began);
     if (outcome !== DONE) return outcome;
     calls.endCall(session, command, args, reply, mark, began);
     this.errors.checkReply(command, mark);
