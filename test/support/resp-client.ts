@@ -2,7 +2,9 @@
  * A raw RESP client for tests: pipelines, keeps reply bytes, speaks RESP2 or RESP3, sends malformed bytes when asked
  * to.
  */
+
 import net from 'node:net';
+import { ReceivedBytes } from '../../src/resp/received-bytes.ts';
 import { decodeReply, type Reply, ReplyError, type ReplyPush, replyEnd } from './reply-reader.ts';
 
 export type Argument = string | number | bigint | Buffer;
@@ -33,7 +35,7 @@ export class RespClient {
   readonly closed: Promise<void>;
   private readonly socket: net.Socket;
   private readonly waiting: Waiting[] = [];
-  private unread: Buffer = Buffer.alloc(0);
+  private readonly unread = new ReceivedBytes();
   private lost: ConnectionLost | null = null;
   /** Holds replies that arrived before anyone waited for them (after `send`), in order. */
   private readonly early: Buffer[] = [];
@@ -133,18 +135,17 @@ export class RespClient {
   }
 
   private arrived(chunk: Buffer): void {
-    this.unread = this.unread.length === 0 ? chunk : Buffer.concat([this.unread, chunk]);
-    let pos = 0;
+    const { unread } = this;
+    unread.add(chunk);
     try {
-      for (let end = replyEnd(this.unread, pos); end >= 0; end = replyEnd(this.unread, pos)) {
-        this.deliver(Buffer.from(this.unread.subarray(pos, end)));
-        pos = end;
+      for (let end = replyEnd(unread.buf, unread.start); end >= 0; end = replyEnd(unread.buf, unread.start)) {
+        this.deliver(Buffer.from(unread.buf.subarray(unread.start, end)));
+        unread.skip(end - unread.start);
       }
     } catch (error) {
       this.ended(`malformed reply: ${(error as Error).message}`);
       this.socket.destroy();
     }
-    this.unread = this.unread.subarray(pos);
   }
 
   private deliver(bytes: Buffer): void {
