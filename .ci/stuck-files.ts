@@ -6,22 +6,30 @@
 import { appendFileSync } from 'node:fs';
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
 
-/** This is longer than a test and its hooks can take together before their timeouts fire. */
+/** This exceeds the default timeouts of a test and its hooks together. A longer test must print its progress. */
 const SILENCE_MS = 12 * 60_000;
 
 export default class StuckFiles implements Reporter {
   private readonly timers = new Map<string, NodeJS.Timeout>();
   private readonly ended = new Set<string>();
+  private readonly running = new Map<string | undefined, TestCase>();
 
   onTestModuleQueued(file: TestModule): void {
     this.expectNews(file, 'its start');
   }
 
+  onUserConsoleLog({ taskId }: { taskId?: string }): void {
+    const test = this.running.get(taskId);
+    if (test !== undefined) this.expectNews(test.module, `output of "${test.fullName}"`);
+  }
+
   onTestCaseReady(test: TestCase): void {
+    this.running.set(test.id, test);
     this.expectNews(test.module, `the start of "${test.fullName}"`);
   }
 
   onTestCaseResult(test: TestCase): void {
+    this.running.delete(test.id);
     this.expectNews(test.module, `the end of "${test.fullName}"`);
   }
 
