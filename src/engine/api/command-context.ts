@@ -586,6 +586,8 @@ export class CommandContext implements RecordingOperation {
     // Keys that are loaded are not new.
     if (db >= ks.databases) return;
     if (this.process !== null && (this.process[PROCESS.state] & STATE.loading) !== 0) return;
+    // Keys from another node are created outside this context's operations, and that node has emitted the event.
+    if (this.placement?.follows(ks.shard) || this.placement?.isLoading(ks.shard)) return;
     const { kBuf, kStart, kEnd } = ks;
     ks.key(h);
     this.modified.add(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFE_EVENT.new);
