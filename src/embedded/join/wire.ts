@@ -10,7 +10,7 @@ const PUSH = '>'.charCodeAt(0);
 export interface WireListener {
   /** Gets a push. Returns false if that is a reply, as the confirmations of SUBSCRIBE are. */
   onPush(push: Buffer): boolean;
-  /** Called after replies have arrived, or the other side has closed. */
+  /** Called after replies have arrived, the other side has closed, or a failed allocation has closed the wire. */
   onChange(): void;
 }
 
@@ -47,7 +47,7 @@ export class Wire {
 
   private onBytes(bytes: Buffer): void {
     const { input } = this;
-    if (!isGranted(() => input.add(bytes))) return this.close();
+    if (!isGranted(() => input.add(bytes))) this.close();
     while (!this.isClosed && input.next()) {
       const reply = input.current();
       if (reply[0] === PUSH && reply.equals(FAREWELL)) this.wasDismissed = true;
