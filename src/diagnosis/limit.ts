@@ -192,12 +192,15 @@ function busyGenerator(seen: Evidence, generatorBusy: number): Limit | null {
   };
 }
 
-function idle({ commands, seconds, busiestWorker }: Evidence): Limit | null {
+function idle({ commands, seconds, busiestWorker, notReady }: Evidence): Limit | null {
   if (commands >= IDLE_RATE * seconds || busiestWorker >= BUSY_WORKER) return null;
   return {
     kind: 'idle',
-    reason: `Applications sent fewer than ${IDLE_RATE} commands per second.`,
-    nextStep: 'Look again while the server is under load.',
+    reason: `The server ran fewer than ${IDLE_RATE} commands per second. Rejected and relayed commands do not count.`,
+    nextStep:
+      Object.keys(notReady).length > 0
+        ? 'The server is not ready, so it may reject commands. Resolve the cause that INFO health names.'
+        : 'Look again under load. If this node relays or redirects commands, watch the node that runs them.',
   };
 }
 
