@@ -1,6 +1,9 @@
 /**
  * Measures idle time that the event loop reports as active. A completion of the ring interrupts epoll_wait with EINTR,
  * and libuv then omits that wait from its idle time. Uncorrected, a worker with 100 requests a second looks saturated.
+ *
+ * The result is an estimate: Linux may book CPU time one scheduler tick late, and a blocking call in another callback
+ * of the same period counts as idle.
  */
 import { performance } from 'node:perf_hooks';
 
