@@ -45,6 +45,7 @@ export class MasterSocket {
     const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
     const callback = host.guard((bytes: number) => {
       if (this.isClosed) return false;
+      counters[COUNTER.readsProcessed]++;
       counters[COUNTER.netInputBytes] += bytes;
       counters[COUNTER.replicationInputBytes] += bytes;
       try {
