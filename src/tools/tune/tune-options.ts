@@ -105,12 +105,16 @@ function checkCombination(given: Given): void {
 function serverOf(given: Given, option: 'record' | 'live'): CliOptions | undefined {
   const address = given(option, String);
   if (address === undefined) return undefined;
+  if (address === '') throw new UsageError(`--${option} needs the address of a server.`);
   const args = [
     ...(/^[./]/.test(address) ? ['-s', address] : ['-u', address.includes('://') ? address : `redis://${address}`]),
     ...ACCESS_TEXTS.flatMap((name) => given(name, (text) => [`--${name}`, text]) ?? []),
     ...ACCESS_FLAGS.flatMap((name) => given(name, () => `--${name}`) ?? []),
   ];
-  return parseCliOptions(args, { env: process.env, isTerminal: false });
+  const server = parseCliOptions(args, { env: process.env, isTerminal: false });
+  if (server.user !== '' && server.password === null && !server.asksPassword)
+    throw new UsageError('--user needs a password: use --pass, --askpass or REDISCLI_AUTH.');
+  return server;
 }
 
 function choicesOf(given: Given): Choices {

@@ -16,6 +16,8 @@ test.each([
   ['--tls', 'needs --record'],
   ['--record a:1 --workload b', 'not both'],
   ['--live a:1 --mix get', '--mix cannot be used with --live'],
+  ['--live=', 'needs the address'],
+  ['--live a:1 --user watcher', 'needs a password'],
   ['--hot-keys 3', 'needs --hot-percent'],
   ['--hot-percent 101', 'from 0 to 100'],
   ['--port 6379', '--port'],
