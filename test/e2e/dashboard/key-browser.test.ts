@@ -116,8 +116,8 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await page.getByRole('link', { name: script }).click();
     await details(page).locator('pre').getByText(script).waitFor();
     await page.getByRole('link', { name: '\\x00\\xff\\na' }).click();
-    await details(page).getByText(script).waitFor();
     await details(page).getByRole('cell', { name: '\\x00\\xff' }).waitFor();
+    await details(page).getByText(script).waitFor();
     await page.getByRole('link', { name: 'user\\xe2\\x80\\xaegnp.exe' }).waitFor();
     await page.getByRole('link', { name: '__proto__' }).click();
     await details(page).getByText('a prototype').waitFor();
