@@ -72,8 +72,8 @@ describeSkein('helper threads', () => {
   test('write files at the same time, and end with the rewrite', async () => {
     const { server, delay, holdRewrite, outcome, expectKept } = await start();
     await holdRewrite(2);
-    // Threads with names of Skein, such as those that sync the journal, may start meanwhile.
-    const threads = () => threadNames(server.pid).filter((name) => !name.startsWith('skein-')).length;
+    // The threads that sync the journal may start meanwhile, and so may libuv's pool, which closes the old files.
+    const threads = () => threadNames(server.pid).filter((name) => !/^(skein|libuv)-/.test(name)).length;
     const withHelper = threads();
     await expectKept(async () => {
       await delay(0);
