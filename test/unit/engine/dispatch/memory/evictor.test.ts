@@ -2,8 +2,11 @@
  * Tests that each eviction policy evicts the right keys, that memory stays within maxmemory, and that evictions are
  * journalled.
  */
+
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { Latch } from '../../../../../native-free-shm/sync/latch.ts';
+import { ACCEPTOR, SHARD } from '../../../../../src/storage/shard/shared-memory.ts';
 import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';
 
 const MIB = 2 ** 20;
@@ -174,7 +177,8 @@ describe('memory that waits to be freed', () => {
   test('causes no evictions while its shard is busy', () => {
     const server = overLimit(2 * MIB);
     server.run('UNLINK', 'large');
-    const latch = server.access.latches[server.parts().executor.ctx.shardOfKey(Buffer.from('large'), 0, 5)];
+    const header = server.access.headers[server.parts().executor.ctx.shardOfKey(Buffer.from('large'), 0, 5)];
+    const latch = new Latch(header.i32, SHARD.latch, ACCEPTOR, server.access.doorbells);
     expect(latch.tryAcquire()).toBe(true);
     server.run('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random');
     for (let i = 0; i < 10; i++) server.run('PING');
