@@ -215,5 +215,6 @@ test('a local read obeys a cached setting after CONFIG SET', async () => {
   const { db, read } = await start();
   expect(read('GETBIT', 'key', String(2 ** 24))).toBe(0);
   await db.async.call('CONFIG', 'SET', 'proto-max-bulk-len', '1mb');
-  expect(read('GETBIT', 'key', String(2 ** 24))).toEqual({ error: expect.stringContaining('out of range') });
+  // The larger offset now fails, and the server repeats a failed read.
+  expect([1, 2 ** 24].map((offset) => read('GETBIT', 'key', String(offset)))).toEqual([0, LEFT_TO_SERVER]);
 });
