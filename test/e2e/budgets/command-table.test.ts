@@ -12,6 +12,8 @@ import { MAX_PIECE_MS, WatchedServer } from './watched-server.ts';
 
 /** The heap of 256 MB, the 100 MB of maxmemory, and the server itself. */
 const MAX_PEAK_BYTES = 600 * 2 ** 20;
+/** If earlier commands have left more resident, the next command gets a new server, so that it may use the heap. */
+const MAX_START_BYTES = MAX_PEAK_BYTES - 256 * 2 ** 20;
 
 /**
  * These take the product of their arguments and their data, in one piece, as in Redis and Valkey. They get short lists
@@ -76,8 +78,10 @@ describe.runIf(process.platform === 'linux')('within its budget stays', () => {
   afterAll(() => server?.remove());
 
   test.each(TESTED.map((command) => [command.fullName, command] as const))('%s', async (_, command) => {
-    if (server?.isAlive === false) await server.remove();
-    if (server?.isAlive !== true) server = await WatchedServer.start();
+    if (server === null || !server.isAlive || server.residentBytes > MAX_START_BYTES) {
+      await server?.remove();
+      server = await WatchedServer.start();
+    }
     expect(await faultsOf(server, command)).toEqual([]);
   });
 });

@@ -72,6 +72,10 @@ export class WatchedServer {
     return (Number(fields[11]) + Number(fields[12])) * MS_PER_TICK;
   }
 
+  get residentBytes(): number {
+    return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${this.process.pid}/status`, 'latin1'))![1]) * 1024;
+  }
+
   private peakBytes(): number {
     return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${this.process.pid}/status`, 'latin1'))![1]) * 1024;
   }
