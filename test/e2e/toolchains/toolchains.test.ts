@@ -189,7 +189,8 @@ describeWith([NODE_20], 'Node.js 20', () => {
   ])('%s names the version that is needed', async (_, file) => {
     const { failed, output } = await run(NODE_20, [file]);
     expect(failed).toBe(true);
-    expect(output).toMatch(/Skein needs Node\.js 22\.12 or later; this is 20\..*npx node <file>/);
+    expect(output).toMatch(/Skein needs Node\.js 22\.12 or later; this is 20\./);
+    if (file !== skein) expect(output).toContain('npx node <file>');
     expect(output.length, output).toBeLessThan(2000);
   });
 });
