@@ -1,12 +1,13 @@
 /**
  * How long commands take: INFO commandstats and latencystats, SLOWLOG, COMMANDLOG, HOTKEYS, and the LATENCY events
- * `command`, `fast-command` and `command-unblocking`. The execution paths reach it through call-statistics.ts.
+ * `command`, `fast-command` and `command-unblocking`. The execution paths reach it through call-statistics.ts;
+ * only the durations of forwarded commands and of attached reads are reported directly.
  *
  * Two readings of the clock cost as much as a small command, so not every call is timed:
  *
  *   exact    All calls of a command that is not *quick* (Redis's flag `fast`, or `isQuick` in its specification), and
  *            all calls that waited. The first WARM_CALLS of a quick command, also after CONFIG RESETSTAT. All calls
- *            while `needsEveryCall` is true, while HOTKEYS tracks without sampling, or while the thread is alert.
+ *            while `needsEveryCall` is true, while HOTKEYS has a SAMPLE below 256, or while the thread is alert.
  *   sampled  One call in SAMPLE_EVERY of a quick command; it represents the others in the statistics.
  *   large    An untimed call whose request and reply reach LARGE_CALL_BYTES. Size is what makes a quick command slow,
  *            so SLOWLOG and LATENCY get the time since the last clock reading, which is an upper bound.
@@ -55,11 +56,12 @@ export type Caller = (typeof CALLER)[keyof typeof CALLER];
 /** Returns true if a threshold of SLOWLOG or COMMANDLOG is so low that a small call of a quick command can reach it. */
 export function needsEveryCall(settings: SettingsStore): boolean {
   const micros = settings.number('slowlog-log-slower-than');
-  return (micros >= 0 && micros < ALL_BELOW_MICROS) || minLoggedBytes(settings) < 2 * LARGE_CALL_BYTES;
+  return (micros >= 0 && micros < ALL_BELOW_MICROS) || logsSmallCalls(settings);
 }
 
-function minLoggedBytes(settings: SettingsStore): number {
-  return Math.min(loggedFrom(settings, 'request'), loggedFrom(settings, 'reply'));
+/** Returns true if COMMANDLOG can record a call that is not large. The factor 2 is a margin for the RESP framing. */
+function logsSmallCalls(settings: SettingsStore): boolean {
+  return Math.min(loggedFrom(settings, 'request'), loggedFrom(settings, 'reply')) < 2 * LARGE_CALL_BYTES;
 }
 
 export interface TimingDeps extends LoadSamplesDeps {
@@ -145,7 +147,7 @@ export class CommandTiming {
     this.isTracking = settings.flag('latency-tracking');
     this.deps.hotKeys.refresh();
     this.needsEveryCall = needsEveryCall(settings) || this.deps.hotKeys.isActive;
-    this.logsSmallCalls = minLoggedBytes(settings) < 2 * LARGE_CALL_BYTES;
+    this.logsSmallCalls = logsSmallCalls(settings);
     this.samples.refresh();
     this.choosePeriods();
   }
