@@ -136,7 +136,11 @@ describeWith(['prlimit'], 'without memory', () => {
     ['a query for a long tag', ['FT.SEARCH', 'i', '@t:{$p}', 'PARAMS', 2, 'p', long, 'DIALECT', 2]],
     ['a move from an unjournaled key to a long key', ['SMOVE', 'cache{a}', long, 'x']],
   ])('the server survives %s after a change', async (_, command) => {
-    const { server, client } = await start({ appendonly: 'yes' });
+    // A limit that drops while a thread starts ends the process. `no` starts no sync lanes, and WAITAOF waits for the
+    // journal thread.
+    const { server, client } = await start({ appendonly: 'yes', appendfsync: 'no' });
+    await client.must('SET', 'first', 1);
+    await client.must('WAITAOF', 1, 0, 0);
     await client.must('CONFIG', 'SET', 'durability-rule', 'cache* none');
     await client.must('FT.CREATE', 'i', 'SCHEMA', 't', 'TAG');
     // The deleted value leaves free memory in the shard.
