@@ -187,8 +187,6 @@ export class LocalReads {
    */
   private isDurable(command: Command, args: Args): boolean {
     const { ctx, router, journals } = this;
-    // Recovery cuts off a transaction that is not in all files, and with it all later records.
-    if (journals[0].partsUndrained()) return false;
     const keys = command.reach === REACH.keys ? router.keysOf(command, args) : 0;
     for (let i = 0; i < keys; i++) if (!this.isKeyDurable(args, router.keyArgs[i])) return false;
     if (keys > 0) return true;

@@ -83,7 +83,7 @@ export class GetFastPath {
     const journal = this.journals[shard];
     if (!journal.enabled) return true;
     const { durability } = this.worker;
-    if (journal.undrained() || journal.partsUndrained() || durability.diskBroken()) return false;
+    if (journal.undrained() || durability.diskBroken()) return false;
     const needsSync = durability.isAlways(shard) || this.executor.ctx.rules?.hasAlways === true;
     return !needsSync || journal.durable() >= journal.latchedHead();
   }

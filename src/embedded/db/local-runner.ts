@@ -250,7 +250,7 @@ export class LocalRunner implements CommandRunner {
       const shard = batch.touched[i];
       const journal = durability.journals[shard];
       if (!journal.enabled) continue;
-      if (!journal.drain() || journal.partsUndrained() || durability.diskBroken()) return false;
+      if (!journal.drain() || durability.diskBroken()) return false;
       const needsSync = batch.waits[shard] !== 0 && (durability.isAlways(shard) || ctx.rules?.hasAlways === true);
       if (needsSync && journal.durable() < Math.min(batch.shown[shard], journal.head())) return false;
     }

@@ -239,13 +239,11 @@ export class Outbox {
     const { batch } = this;
     this.deps.ctx.refreshRules();
     let positions = NO_POSITIONS;
-    let enabled = false;
     let mayWait = false;
     for (let i = 0; i < batch.touchedCount; i++) {
       const shard = batch.touched[i];
       const journal = this.journals[shard];
       if (!journal.enabled) continue;
-      enabled = true;
       if (journal.undrained()) this.needDrain(shard);
       if (!this.mustWait(shard)) continue;
       mayWait = true;
@@ -258,8 +256,6 @@ export class Outbox {
     if (positions !== NO_POSITIONS) this.deps.pacing.recordWaiter(sink);
     else if (mayWait && !batch.wrote) this.deps.pacing.markReader(sink);
     batch.clear();
-    // Recovery cuts off a transaction that is not in all files, and with it all records after its parts.
-    if (enabled && this.journals[0].partsUndrained()) this.needAllDrained();
     if (this.drainsNeeded > 0) this.scheduleFlush();
     return positions;
   }
@@ -269,13 +265,6 @@ export class Outbox {
     const { rules } = this.deps.ctx;
     if (rules === null) return this.durability.isAlways(shard);
     return this.batch.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));
-  }
-
-  private needAllDrained(): void {
-    for (let shard = 0; shard < this.journals.length; shard++) {
-      const journal = this.journals[shard];
-      if (journal.enabled && journal.undrained()) this.needDrain(shard);
-    }
   }
 
   private needDrain(shard: number): void {
@@ -407,7 +396,7 @@ export class Outbox {
     for (let shard = 0; shard < this.drainNeeded.length; shard++) {
       if (this.drainNeeded[shard] === 0) continue;
       const journal = this.journals[shard];
-      if (journal.drain() || this.isWritten(journal, shard) || (journal.isRefused() && this.durability.diskBroken())) {
+      if (this.isWritten(journal, shard) || (journal.isRefused() && this.durability.diskBroken())) {
         this.drainNeeded[shard] = 0;
         this.drainsNeeded--;
       } else busy = shard;
@@ -416,10 +405,12 @@ export class Outbox {
   }
 
   /**
-   * Returns true if another thread has written all that the journal held at the first call. A busy journal might never
-   * become empty.
+   * Drains a journal. Also returns true if another thread has written all that the journal held at the first call,
+   * because a busy journal might never become empty.
    */
   private isWritten(journal: Journal, shard: number): boolean {
+    if (this.drainTo[shard] >= 0 && journal.written() >= this.drainTo[shard]) return true;
+    if (journal.drain()) return true;
     if (this.drainTo[shard] < 0) this.drainTo[shard] = journal.head();
     return journal.written() >= this.drainTo[shard];
   }

@@ -24,7 +24,12 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, dropUnfinished, finishReplacing, isHalfMoved } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { JOURNAL_STATE, type JournalMemory, JournalWords, openJournal } from '../../storage/journal/journal-memory.ts';
+import {
+  JOURNAL_STATE,
+  type JournalMemory,
+  JournalWords,
+  reopenJournals,
+} from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -134,8 +139,9 @@ export class JournalRenewal {
     const oldFds = words.map(({ i32, fd }) => i32[fd]);
     const dataSet = finishReplacing(location, memory, bases, starts);
     const policies = wantedPolicies(settings, memory.shards);
-    for (const shard of recoverShards(location, dataSet, { loadTruncated: false, warn() {} }))
-      openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
+    const recovered = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
+    const journalStarts = recovered.map((shard) => startOf(shard, policies[shard.shard]));
+    reopenJournals(memory, journalStarts);
     for (const fd of oldFds) if (fd >= 0) closeQuietly(systemFiles, fd);
     this.control.clearErrors();
   }

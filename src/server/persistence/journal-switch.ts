@@ -18,6 +18,7 @@ import {
   openJournal,
   POLICY,
   type Policy,
+  reopenJournals,
 } from '../../storage/journal/journal-memory.ts';
 import { journalPolicies } from '../../storage/journal/journal-policies.ts';
 import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
@@ -160,9 +161,9 @@ export function promisesAlways(access: ShardAccess, memory: JournalMemory): bool
 export function closeUnwritten(memory: JournalMemory): void {
   const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
   const fds = words.map(({ i32, fd }) => i32[fd]);
-  words.forEach((one, shard) => {
-    openJournal(memory, shard, { position: one.loadHead(), fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none });
-  });
+  const closed = { fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none };
+  const starts = words.map((one) => ({ ...closed, position: one.loadHead() }));
+  reopenJournals(memory, starts);
   for (const fd of fds) if (fd >= 0) closeQuietly(systemFiles, fd);
   new JournalControl(memory).clearErrors();
 }

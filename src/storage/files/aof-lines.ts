@@ -1,11 +1,11 @@
 /**
  * Annotation lines of a journal file, except the batch headers (src/storage/journal/batch-header.ts): the first line,
- * and the mark lines of transactions over several shards. docs/internals/formats.md describes them.
+ * and format 1's mark lines of cross-shard transactions. docs/internals/formats.md describes them.
  */
 import { crc32 } from 'node:zlib';
 
 /** The version of the file format. Raised when the meaning of any byte changes. */
-export const FORMAT_VERSION = 1;
+const FORMAT_VERSION = 2;
 export const MAX_FILE_LINE_BYTES = 128;
 
 /** The first line of a journal file. */
@@ -36,7 +36,8 @@ export function parseFileLine(bytes: Buffer): FileLineOutcome {
   const match = /^(#SKEIN-AOF (\d{1,9}) (\d{1,4}) (\d{1,4}) (\d{1,16}) ([0-9a-f]{8}) )([0-9a-f]{8})\r\n/.exec(text);
   if (match === null) return { errorText: 'it does not begin with the line of a journal file' };
   if (hex32(crc32(match[1])) !== match[7]) return { errorText: 'the checksum of its first line is wrong' };
-  if (Number(match[2]) !== FORMAT_VERSION) return { errorText: `its format ${match[2]} is not known to this version` };
+  if (Number(match[2]) < 1 || Number(match[2]) > FORMAT_VERSION)
+    return { errorText: `its format ${match[2]} is not known to this version` };
   const line = {
     shard: Number(match[3]),
     shards: Number(match[4]),

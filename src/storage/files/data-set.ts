@@ -18,7 +18,6 @@
 import { crc32 } from 'node:zlib';
 import { type Files, readWhole, removeQuietly, replaceFile } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
-import { FORMAT_VERSION } from './aof-lines.ts';
 import {
   formatManifest,
   isJournalFile,
@@ -62,6 +61,8 @@ export const TOP_MANIFEST = 'skein.manifest';
 export const COMMIT_LOG = 'skein.commits';
 /** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
 const STRIPED_FORMAT = 2;
+/** The format of a data set whose shards have ranges of slots. */
+const RANGES_FORMAT = 1;
 /** Directory names of replaced data sets: one to keep, and one to remove. */
 const ASIDE = 'skein-old-';
 const GOING = 'skein-gone-';
@@ -78,7 +79,7 @@ export function shardDirectoryName(shard: number): string {
 
 /** Returns the content of skein.manifest, whose last line is the CRC-32 of the others. */
 export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
-  const text = `skein-data ${isStriped ? STRIPED_FORMAT : FORMAT_VERSION}\nshards ${shards}\nid ${id}\n`;
+  const text = `skein-data ${isStriped ? STRIPED_FORMAT : RANGES_FORMAT}\nshards ${shards}\nid ${id}\n`;
   return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');
 }
 
@@ -91,7 +92,7 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
   if (crc32(match[1]).toString(16).padStart(8, '0') !== match[5])
     throw new DamageError(path, 0, 'its checksum is wrong');
   if (Number(match[2]) === STRIPED_FORMAT) return { shards: Number(match[3]), isStriped: true, id: match[4] };
-  if (Number(match[2]) !== FORMAT_VERSION)
+  if (Number(match[2]) !== RANGES_FORMAT)
     throw new DataSetError(`${path}: format ${match[2]} is not known to this version`);
   return { shards: Number(match[3]), id: match[4] };
 }

@@ -37,15 +37,24 @@ export function checkSafe(scans: readonly ScanResult[], cut: readonly number[]):
     const { shard, safe } = scan;
     if (cut[shard] < safe)
       throw new LostDurableDataError(
-        `shard ${shard} would end at position ${cut[shard]}, but ${safe} was on stable storage: ${lastPath(scan)}. ${ADVICE_FOR_DIRECTORIES}`,
+        `shard ${shard} would end at position ${cut[shard]}, but ${safe} was on stable storage: ${lastPath(scan)}.${causeText(scans, cut, shard)} ${ADVICE_FOR_DIRECTORIES}`,
       );
     scan.required.forEach((end, other) => {
       if (end > cut[other])
         throw new LostDurableDataError(
-          `shard ${other} ends at position ${cut[other]}, but a transaction on stable storage ends at ${end}: ${lastPath(scans[other])}. ${ADVICE_FOR_DIRECTORIES}`,
+          `shard ${other} ends at position ${cut[other]}, but a transaction on stable storage ends at ${end}: ${lastPath(scans[other])}.${causeText(scans, cut, other)} ${ADVICE_FOR_DIRECTORIES}`,
         );
     });
   }
+}
+
+/** Names the files that lack data, if a shard's own files are complete but its cut follows from their links. */
+function causeText(scans: readonly ScanResult[], cut: readonly number[], shard: number): string {
+  if (cut[shard] === scans[shard].end) return '';
+  const paths = new Set<string>();
+  for (const { ends } of scans.flatMap(({ parts }) => parts))
+    for (let i = 0; i < ends.length; i += 2) if (ends[i + 1] > scans[ends[i]].end) paths.add(lastPath(scans[ends[i]]));
+  return ` Parts of transactions are missing in ${[...paths].join(', ')}.`;
 }
 
 function lastPath(scan: ScanResult): string {

@@ -62,6 +62,18 @@ export function beginIncrement(
   return { fd, salt, fileBytes: line.length };
 }
 
+/**
+ * Raises the format in the first line of an increment before batches are appended. An older version then refuses the
+ * file, instead of cutting the new batches off as a torn tail. The line keeps its length. Does not sync.
+ */
+export function upgradeFileLine(files: Files, fd: number): void {
+  const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
+  const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
+  if ('errorText' in parsed) throw new Error(`a journal file has changed since its scan: ${parsed.errorText}`);
+  const line = formatFileLine(parsed.line);
+  if (!line.equals(head.subarray(0, parsed.bytes))) writeAllParts(files, fd, [line], 0);
+}
+
 /** Returns the first line of a journal file, or null if it is not that of one. Throws system errors. */
 export function readFileLine(files: Files, path: string): FileLine | null {
   const fd = files.open(path, OPEN.read);

@@ -17,7 +17,7 @@ import { applyCommitLog, commitLogPath } from './commit-log-file.ts';
 import { DamageError } from './damage.ts';
 import { type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
 import { checkSafe, greatestCut } from './greatest-cut.ts';
-import { beginIncrement } from './journal-file.ts';
+import { beginIncrement, upgradeFileLine } from './journal-file.ts';
 import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
 
 export interface RecoveryOptions {
@@ -162,6 +162,7 @@ function applyCut(
   }
   const begin = scan.unbegun || emptied;
   const begun = begin ? beginIncrement(files, fd, { shard: scan.shard, shards, start: cut }) : null;
+  if (!begin) upgradeFileLine(files, fd);
   files.syncData(fd);
   return {
     shard: scan.shard,

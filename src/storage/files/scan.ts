@@ -31,13 +31,13 @@ export interface ShardFile {
   isBase: boolean;
 }
 
-/** A part of a transaction over several shards, after the shard's recorded durable position. */
+/** A batch with parts of cross-shard transactions, after the shard's recorded durable position. */
 export interface ScannedPart {
   start: number;
   /** The index of its file, and offset of its batch there. */
   file: number;
   offset: number;
-  /** Ends of all parts: shard, end, shard, end … */
+  /** The positions that journals must reach for the batch to be kept: shard, end, shard, end … */
   ends: number[];
 }
 
@@ -255,20 +255,20 @@ class FileScan {
     const dataOffset = this.offset + header.lineBytes;
     if (!this.file.isBase) {
       if (header.safe > result.safe) this.raiseSafe(header.safe);
-      if (header.mark >= 0) this.takePart(dataOffset, header);
+      if (header.link !== null || header.mark >= 0) this.takePart(dataOffset, header);
     }
     this.sealed = header.bytes === 0 && header.safe === header.end;
     this.position = header.end;
     this.offset = dataOffset + header.bytes;
   }
 
-  private takePart(dataOffset: number, header: BatchHeader): void {
-    const ends = parseMarks(
-      this.window.view(dataOffset + header.mark, Math.min(MARK_BYTES, header.bytes - header.mark)),
-      this.position,
-    );
+  private takePart(dataOffset: number, { link, mark, bytes }: BatchHeader): void {
+    const ends =
+      link === null
+        ? parseMarks(this.window.view(dataOffset + mark, Math.min(MARK_BYTES, bytes - mark)), this.position)
+        : [link.shard, link.end];
     if (ends === null || ends.some((value, i) => (i & 1) === 0 && value >= this.shards))
-      throw this.damage('invalid mark lines of a transaction');
+      throw this.damage('a batch has an invalid reference to another shard');
     this.result.parts.push({ start: this.position, file: this.index, offset: this.offset, ends });
   }
 

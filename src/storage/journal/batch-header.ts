@@ -2,12 +2,13 @@
  * The line before every batch of records in a journal file (docs/internals/formats.md). Redis skips lines that begin
  * with #.
  *
- *   #SKEIN <shard> <end> <bytes> <safe> <mark|-> <crc>\r\n
+ *   #SKEIN <shard> <end> <bytes> <safe> <link|-> <crc>\r\n
  *
  * `end`    position behind the batch
  * `bytes`  record bytes that follow the line
  * `safe`   durable position of the shard when the batch was written
- * `mark`   offset of the mark lines, if the batch begins with a part of a transaction over several shards; else `-`
+ * `link`   `<shard>:<end>` of the next batch of the same joint flush (joint-flush.ts), or `-` if written alone.
+ *          Format 1 had a number here, `mark`: the offset of the mark lines of one transaction
  * `crc`    CRC-32 as 8 lower-case digits: of the line up to the blank before it, then of the record bytes, seeded with
  *          the file's salt
  */
@@ -18,23 +19,28 @@ export const HEADER_WORD = '#SKEIN ';
 const WORD_BYTES = Buffer.from(HEADER_WORD, 'latin1');
 const BLANK = 32;
 const DASH = 45;
+const COLON = 58;
 const CR = 13;
 const LF = 10;
-/** An upper bound of a header's length: the word, five numbers of at most 16 digits, blanks and the checksum. */
+/** An upper bound of a header's length: the word, two shards, four numbers of 16 digits, blanks and the checksum. */
 export const MAX_HEADER_BYTES = 128;
 /** The bytes from the blank before the checksum to the end of the line. */
-const CRC_FIELD_BYTES = 10;
+export const CRC_FIELD_BYTES = 10;
 
-/**
- * Writes the header up to the blank before its checksum. Returns the index behind it. `mark` is -1 if there is none.
- */
+/** A position in another shard's journal. A batch with a link is valid only if that journal reaches the position. */
+export interface BatchLink {
+  readonly shard: number;
+  readonly end: number;
+}
+
+/** Writes the header up to the blank before its checksum. Returns the index after the blank. */
 export function writeHeaderFields(
   bytes: Buffer,
   shard: number,
   end: number,
   length: number,
   safe: number,
-  mark: number,
+  link: BatchLink | null,
 ): number {
   for (let i = 0; i < WORD_BYTES.length; i++) bytes[i] = WORD_BYTES[i];
   let at = writeDecimal(bytes, WORD_BYTES.length, shard);
@@ -45,8 +51,12 @@ export function writeHeaderFields(
   bytes[at] = BLANK;
   at = writeDecimal(bytes, at + 1, safe);
   bytes[at] = BLANK;
-  if (mark < 0) bytes[++at] = DASH;
-  else at = writeDecimal(bytes, at + 1, mark) - 1;
+  if (link === null) bytes[++at] = DASH;
+  else {
+    at = writeDecimal(bytes, at + 1, link.shard);
+    bytes[at] = COLON;
+    at = writeDecimal(bytes, at + 1, link.end) - 1;
+  }
   bytes[at + 1] = BLANK;
   return at + 2;
 }
@@ -69,7 +79,8 @@ export interface BatchHeader {
   end: number;
   bytes: number;
   safe: number;
-  /** The offset of the mark lines, or -1 if there are none. */
+  link: BatchLink | null;
+  /** The offset of the mark lines of format 1, or -1 if there are none. */
   mark: number;
   crc: number;
   /** The length of the line with its line end, and of the part that the checksum covers. */
@@ -77,7 +88,8 @@ export interface BatchHeader {
   fieldsBytes: number;
 }
 
-const HEADER_SHAPE = /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (-|\d{1,16}) ([0-9a-f]{8})\r\n/;
+const HEADER_SHAPE =
+  /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (?:-|(\d{1,16})|(\d{1,4}):(\d{1,16})) ([0-9a-f]{8})\r\n/;
 
 /**
  * Parses the header at `start`. Returns null if the bytes there do not have exactly this form. If the file is long
@@ -86,14 +98,15 @@ const HEADER_SHAPE = /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (-|\d{1
 export function parseHeader(bytes: Buffer, start: number, limit: number): BatchHeader | null {
   const match = HEADER_SHAPE.exec(bytes.toString('latin1', start, Math.min(limit, start + MAX_HEADER_BYTES)));
   if (match === null) return null;
-  for (let i = 1; i <= 5; i++) if (match[i].length > 1 && match[i][0] === '0') return null;
+  for (let i = 1; i <= 7; i++) if (match[i]?.length > 1 && match[i][0] === '0') return null;
   const header = {
     shard: Number(match[1]),
     end: Number(match[2]),
     bytes: Number(match[3]),
     safe: Number(match[4]),
-    mark: match[5] === '-' ? -1 : Number(match[5]),
-    crc: Number.parseInt(match[6], 16),
+    link: match[6] === undefined ? null : { shard: Number(match[6]), end: Number(match[7]) },
+    mark: Number(match[5] ?? -1),
+    crc: Number.parseInt(match[8], 16),
     lineBytes: match[0].length,
     fieldsBytes: match[0].length - CRC_FIELD_BYTES,
   };

@@ -1,7 +1,7 @@
 /**
  * A group commit, or *round*: one pass that syncs the journals that need it and moves their durable positions.
  *
- *   capture the heads ─► write everything before them to the files ─► fsync ─► store the durable positions ─► wake waiting threads
+ *   drain the journals ─► capture the written positions ─► fsync ─► store them as durable ─► wake waiting threads
  *
  * The journal thread runs rounds. Workers whose clients wait for a sync also do, while fsync is fast: then waking
  * another thread takes longer than the fsync. One object per thread; GLOBAL.round is the lock.
@@ -15,7 +15,7 @@
  * Unless a second has passed, it syncs the commit log instead of these files, if there is one and their new bytes fit
  * (commit-log.ts). A round that syncs files also syncs all those that have entries in the log.
  *
- * Invariant 1: no transaction is cut by the heads of a round. A shard that is left out has no transaction part since
+ * Invariant 1: the positions of a round cut no joint flush. A shard that is left out has been in no joint flush since
  *              its last sync. So after a loss of power, recovery finds a cut that includes all durable positions
  *              (rule "consistent cut").
  * Invariant 2: durable positions move after all syncs of the round have succeeded.
@@ -58,7 +58,9 @@ export class GroupCommit {
   private readonly lanes: SyncLanes;
   private readonly commitLog: CommitLog;
   private readonly heads: Float64Array;
-  /** The size of each file when it had everything before the head. */
+  /** The positions that the round makes durable. They are at or after `heads`. */
+  private readonly cut: Float64Array;
+  /** The size of each file when it had everything before the cut. */
   private readonly ends: Float64Array;
   /** Holds 1 for each shard whose sync a thread has requested in this round. */
   private readonly requested: Uint8Array;
@@ -76,6 +78,7 @@ export class GroupCommit {
     this.waits = new DiskWaits(memory, deps.clock);
     this.lanes = new SyncLanes(memory, deps.files);
     this.heads = new Float64Array(memory.shards);
+    this.cut = new Float64Array(memory.shards);
     this.ends = new Float64Array(memory.shards);
     this.commitLog = new CommitLog(memory, this.words, deps.files);
     this.requested = new Uint8Array(memory.shards);
@@ -147,8 +150,9 @@ export class GroupCommit {
     this.ownRound = ++this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
     this.moveAges();
     this.takeRequests();
-    this.control.captureHeads(this.heads);
+    for (const words of this.words) this.heads[words.shard] = words.loadHead();
     for (let shard = 0; shard < this.journals.length; shard++) if (!this.drainToHead(shard)) return false;
+    this.control.captureWritten(this.cut);
     const dirty = this.dirtyShards(due, all);
     if (dirty.length === 0 && !due && !all) return true;
     const isLogged = !due && !all && this.commitLog.append(dirty, this.ends, this.deps.clock.monotonicMs());
@@ -211,7 +215,7 @@ export class GroupCommit {
   private needsSync(shard: number, due: boolean, all: boolean, promised: boolean): boolean {
     const words = this.words[shard];
     const syncedTo = words.loadPosition(words.durable);
-    if (this.heads[shard] <= syncedTo) {
+    if (this.cut[shard] <= syncedTo) {
       // An earlier round has captured the records whose age this is.
       words.f64[words.syncingSince] = 0;
       return false;
@@ -221,7 +225,7 @@ export class GroupCommit {
     const policy = words.i32[words.policy];
     const inSeconds = policy === POLICY.everysec || this.i32[GLOBAL.rulesPromise] !== 0;
     if (policy === POLICY.always || (inSeconds && due)) return true;
-    return promised && words.loadPosition(words.lastPart) >= syncedTo;
+    return promised && words.f64[words.jointEnd] > syncedTo;
   }
 
   /**
@@ -263,8 +267,8 @@ export class GroupCommit {
     const words = this.words[shard];
     words.f64[words.syncingSince] = 0;
     words.f64[words.durableBytes] = this.ends[shard];
-    words.storePosition(words.durable, this.heads[shard]);
-    if (!isLogged) words.storePosition(words.synced, this.heads[shard]);
+    words.storePosition(words.durable, this.cut[shard]);
+    if (!isLogged) words.storePosition(words.synced, this.cut[shard]);
   }
 
   /** Wakes the threads that wait for a durable position. They read the positions and the state of the disk again. */

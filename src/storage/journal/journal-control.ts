@@ -6,7 +6,9 @@
  *              A group commit stores positions first and reads the waiting threads afterwards. So one of the two sees
  *              the other (rule "register, then check again").
  */
+
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { closeQuietly, errnoOf, errnoText, type Files, isNoSpace } from '../../env/files.ts';
 import type { Journal } from './journal.ts';
 import {
@@ -307,17 +309,15 @@ export class JournalControl {
   }
 
   /**
-   * Reads the heads of all shards at a moment when no transaction is published in part. Retries while one is being
-   * published, which takes less than a microsecond unless its thread is not running.
+   * Reads the written positions of all shards, which cut no transaction. Retries while a joint flush moves them, which
+   * takes microseconds unless its thread is not running.
    */
-  captureHeads(heads: Float64Array): void {
-    const { i32, words } = this;
+  captureWritten(positions: Float64Array): void {
+    const { i32 } = this;
     for (let tries = 1; ; tries++) {
-      const ended = Atomics.load(i32, GLOBAL.txEnded);
-      if (Atomics.load(i32, GLOBAL.txBegun) === ended) {
-        for (let shard = 0; shard < words.length; shard++) heads[shard] = words[shard].loadHead();
-        if (Atomics.load(i32, GLOBAL.txBegun) === ended) return;
-      }
+      const version = Atomics.load(i32, GLOBAL.flushVersion);
+      for (const words of this.words) positions[words.shard] = words.loadPosition(words.written);
+      if (isUnchanged(i32, GLOBAL.flushVersion, version)) return;
       if ((tries & 63) === 0) this.nap();
     }
   }

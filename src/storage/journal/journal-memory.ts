@@ -3,7 +3,7 @@
  * in the file yet.
  *
  *   control   global words 4 KiB │ area of shard 0 │ area of shard 1 │ …
- *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ ring of transaction parts │ block table
+ *   area      SHARD_BYTE: cache lines of 64 bytes, each written by one role │ block table
  *   chain     blocks from the pool of the shard's data
  *
  * A *position* counts the record bytes of a shard since the data set was created; it needs up to 53 bits. The byte at
@@ -18,7 +18,8 @@
  *              of them only grows while the journal is open.
  * Invariant 2: all four are ends of operations, so no reader sees a part of a record or of an operation.
  * Invariant 3: the blocks of [written, head) are neither reused nor changed.
- * Invariant 4: the words of the appender and the chain are used only under the shard's latch. Exception: headLow.
+ * Invariant 4: the words of the appender and the chain are used only under the shard's latch. Exceptions: headLow
+ *              and firstPart.
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
  */
 
@@ -37,17 +38,19 @@ const DATA_OFFSET = 1024;
 /** Int32 words of the global area. */
 export const GLOBAL = {
   /**
-   * The numbers of multi-shard transactions whose publication has begun and ended. If they are equal, no transaction is
-   * published in part.
+   * Counters of cross-shard transactions whose publication has begun and ended; `txEnded` has a word for each of the
+   * two epochs (transaction-epochs.ts). With a keeper, epoch 0 never closes, and equal counters mean that no
+   * transaction is partly published.
    */
   txBegun: 0,
-  txEnded: 16,
-  /**
-   * The numbers of transaction parts that were published, and that are in their files. Both overflow to negative
-   * numbers.
-   */
-  partsPublished: 17,
-  partsWritten: 112,
+  txEnded: 1,
+  /** The lock of joint flushes, with the values of a shard's lock `drain`. It guards the next three words. */
+  flush: 16,
+  /** It is 1 while a closed epoch is unwritten. `closedTxBegun` is the last value of `txBegun` in that epoch. */
+  hasClosedEpoch: 17,
+  closedTxBegun: 18,
+  /** It is odd while a joint flush moves the written positions. */
+  flushVersion: 19,
   /** Bits of JOURNAL_STATE: why writes are refused. */
   state: 32,
   /** The system's error number for `state`, and the shard in which it occurred. */
@@ -127,8 +130,9 @@ const SHARD_BYTE = {
   db: 4,
   head: 8,
   unsyncedSince: 16,
-  partHead: 24,
-  epoch: 28,
+  generation: 28,
+  // For each of the two epochs, the start of its first part, or NO_PART. The flush of the epoch resets the word.
+  firstPart: 32,
   // These belong to the chain, and are used under the latch.
   floorBlock: 64,
   topBlock: 72,
@@ -137,11 +141,11 @@ const SHARD_BYTE = {
   writtenLow: 132,
   written: 136,
   fileBytes: 144,
-  lastPart: 152,
+  // The end of the last batch that a joint flush has written.
+  jointEnd: 152,
   batches: 160,
   fd: 168,
   salt: 172,
-  partTail: 176,
   writeError: 180,
   writeStart: 184,
   // Group commits use these.
@@ -157,10 +161,8 @@ const SHARD_BYTE = {
   syncRequested: 320,
 } as const;
 
-/** The max number of transaction parts of a shard that are published and not in the file. */
-export const PART_RING = 4096;
-/** The number of Float64 words of a part in the ring: its start, and the start of its mark lines. */
-export const PART_WORDS = 2;
+/** The value of `firstPart` if the epoch has no unwritten part in the shard. */
+export const NO_PART = -1;
 
 export interface JournalMemory {
   control: SharedArrayBuffer;
@@ -239,6 +241,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
+    words.f64.fill(NO_PART, words.firstPart, words.firstPart + 2);
     initChain(words);
     if (feedsKeeper) setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
   }
@@ -246,7 +249,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
 }
 
 function areaBytes(blocks: number): number {
-  return roundUp(DATA_OFFSET + PART_RING * PART_WORDS * 8 + blocks * 4, 4096);
+  return roundUp(DATA_OFFSET + blocks * 4, 4096);
 }
 
 function roundUp(value: number, to: number): number {
@@ -262,13 +265,11 @@ export class JournalWords implements ChainWords {
   // Int32
   readonly headLow: number;
   readonly db: number;
-  readonly partHead: number;
-  readonly epoch: number;
+  readonly generation: number;
   readonly drain: number;
   readonly writtenLow: number;
   readonly fd: number;
   readonly salt: number;
-  readonly partTail: number;
   readonly writeError: number;
   readonly writeStart: number;
   readonly policy: number;
@@ -285,10 +286,10 @@ export class JournalWords implements ChainWords {
   readonly durableBytes: number;
   readonly syncs: number;
   readonly syncMs: number;
-  readonly parts: number;
+  readonly firstPart: number;
+  readonly jointEnd: number;
   // BigInt64
   readonly written: number;
-  readonly lastPart: number;
   readonly durable: number;
   readonly synced: number;
 
@@ -303,18 +304,16 @@ export class JournalWords implements ChainWords {
     const long = (byte: number): number => (base + byte) / 8;
     this.headLow = word(SHARD_BYTE.headLow);
     this.db = word(SHARD_BYTE.db);
-    this.partHead = word(SHARD_BYTE.partHead);
-    this.epoch = word(SHARD_BYTE.epoch);
+    this.generation = word(SHARD_BYTE.generation);
     this.drain = word(SHARD_BYTE.drain);
     this.writtenLow = word(SHARD_BYTE.writtenLow);
     this.fd = word(SHARD_BYTE.fd);
     this.salt = word(SHARD_BYTE.salt);
-    this.partTail = word(SHARD_BYTE.partTail);
     this.writeError = word(SHARD_BYTE.writeError);
     this.writeStart = word(SHARD_BYTE.writeStart);
     this.policy = word(SHARD_BYTE.policy);
     this.syncRequested = word(SHARD_BYTE.syncRequested);
-    this.blockTable = word(DATA_OFFSET + PART_RING * PART_WORDS * 8);
+    this.blockTable = word(DATA_OFFSET);
     this.head = long(SHARD_BYTE.head);
     this.unsyncedSince = long(SHARD_BYTE.unsyncedSince);
     this.floorBlock = long(SHARD_BYTE.floorBlock);
@@ -325,9 +324,9 @@ export class JournalWords implements ChainWords {
     this.durableBytes = long(SHARD_BYTE.durableBytes);
     this.syncs = long(SHARD_BYTE.syncs);
     this.syncMs = long(SHARD_BYTE.syncMs);
-    this.parts = long(DATA_OFFSET);
+    this.firstPart = long(SHARD_BYTE.firstPart);
     this.written = long(SHARD_BYTE.written);
-    this.lastPart = long(SHARD_BYTE.lastPart);
+    this.jointEnd = long(SHARD_BYTE.jointEnd);
     this.durable = long(SHARD_BYTE.durable);
     this.synced = long(SHARD_BYTE.synced);
   }
@@ -344,6 +343,11 @@ export class JournalWords implements ChainWords {
   unsyncedAgeMs(nowMs: number): number {
     const since = this.f64[this.syncingSince] || this.f64[this.unsyncedSince];
     return since === 0 ? 0 : nowMs - since;
+  }
+
+  /** Returns true if the journal has unwritten parts of cross-shard transactions. */
+  hasParts(): boolean {
+    return this.f64[this.firstPart] !== NO_PART || this.f64[this.firstPart + 1] !== NO_PART;
   }
 
   storePosition(index: number, position: number): void {
@@ -364,8 +368,7 @@ export class JournalWords implements ChainWords {
    * Returns the head, for threads without the latch. All bytes before it are visible to the caller. `written` is loaded
    * first: the head is never less, so its low 32 bits are enough to compute it (Invariant 5).
    */
-  loadHead(): number {
-    const written = this.loadPosition(this.written);
+  loadHead(written = this.loadPosition(this.written)): number {
     return written + ((Atomics.load(this.i32, this.headLow) - (written | 0)) >>> 0);
   }
 }
@@ -387,7 +390,7 @@ export interface JournalStart {
  */
 export function exclusively(shards: readonly JournalWords[], change: () => void): void {
   const { i32 } = shards[0];
-  const words = [GLOBAL.round as number, ...shards.map(({ drain }) => drain)];
+  const words = [GLOBAL.round, GLOBAL.flush, ...shards.map(({ drain }) => drain)];
   for (const word of words)
     while (Atomics.compareExchange(i32, word, 0, 1) !== 0) {
       Atomics.wait(i32, GLOBAL.napping, 0, 0.05);
@@ -399,7 +402,7 @@ export function exclusively(shards: readonly JournalWords[], change: () => void)
   }
 }
 
-/** Releases `drain` or GLOBAL.round, and wakes threads that wait for it (Journal.whenDrainFree). */
+/** Releases `drain` or a lock of GLOBAL, and wakes threads that wait for it (Journal.whenDrainFree). */
 export function releaseWord(i32: Int32Array, word: number): void {
   if (Atomics.exchange(i32, word, 0) === 2) Atomics.notify(i32, word);
 }
@@ -414,15 +417,24 @@ export function openJournal(memory: JournalMemory, shard: number, start: Journal
   exclusively([words], () => setStart(memory, words, start));
 }
 
+/**
+ * Works like `openJournal` for all shards at once, and discards their unwritten records. A joint flush between two
+ * shards would write some parts of a transaction whose other parts are discarded.
+ */
+export function reopenJournals(memory: JournalMemory, starts: readonly JournalStart[]): void {
+  const shards = starts.map((_, shard) => new JournalWords(memory, shard));
+  exclusively(shards, () => {
+    for (const words of shards) setStart(memory, words, starts[words.shard]);
+  });
+}
+
 function setStart(memory: JournalMemory, words: JournalWords, start: JournalStart): void {
   const { i32, f64 } = words;
   i32[words.db] = -1;
   f64[words.head] = start.position;
   f64[words.unsyncedSince] = 0;
   f64[words.syncingSince] = 0;
-  Atomics.add(i32, GLOBAL.partsWritten, i32[words.partHead] - i32[words.partTail]);
-  i32[words.partTail] = i32[words.partHead];
-  i32[words.epoch]++;
+  i32[words.generation]++;
   resetChain(memory.pools[words.shard], memory, words, start.position);
   i32[words.fd] = start.fd;
   i32[words.salt] = start.salt | 0;
@@ -431,7 +443,8 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   // The new file may be in another directory.
   Atomics.store(i32, GLOBAL.commitLog, 0);
   i32[words.policy] = start.policy;
-  words.storePosition(words.lastPart, -1);
+  f64[words.firstPart] = f64[words.firstPart + 1] = NO_PART;
+  f64[words.jointEnd] = 0;
   words.storePosition(words.synced, start.position);
   words.storePosition(words.durable, start.position);
   words.storePosition(words.written, start.position);

@@ -10,49 +10,37 @@
  * Invariant 1: begin, append and publish neither wait nor run out of pages (rule "nothing fails under a latch").
  * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load
  *              it atomically (JournalWords.loadHead) and see every byte before the head.
- * Invariant 3: the parts of a transaction over several shards are published between one `txBegun` and one `txEnded`,
- *              after all bytes of all parts are written. Heads that are read between equal counters cut no transaction
- *              (rule "consistent cut").
+ * Invariant 3: the records of a cross-shard transaction in one shard are a *part*. All parts are published in one
+ *              epoch, and `firstPart` is stored before the head. So a thread that has loaded a head knows whether
+ *              there are parts before it (rule "consistent cut").
  * Invariant 4: after a publication, `unsyncedSince` is not 0 until a group commit reads the heads. That clears the word
  *              *before* it reads the heads; publish reads the word *after* it has stored the head. So one of the two
  *              sees the other.
  */
+
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import { errnoText, type Files } from '../../env/files.ts';
 import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
 import { JournalDrain } from './journal-drain.ts';
-import {
-  GLOBAL,
-  type JournalMemory,
-  JournalWords,
-  PART_RING,
-  PART_WORDS,
-  POLICY,
-  type Policy,
-} from './journal-memory.ts';
+import { type JournalMemory, JournalWords, NO_PART, POLICY, type Policy } from './journal-memory.ts';
 import { RecordLog } from './record-log.ts';
+import { enterEpoch, leaveEpoch } from './transaction-epochs.ts';
 
 /** The share of the chain that a transaction may fill. The rest is for records that are longer than estimated. */
 const TRANSACTION_SHARE = 0.75;
 /** The spare pages of a pool are enough for a record of this length from each thread. */
 const MAX_UNASKED_BYTES = 2 * 2 ** 20;
-/** Redis reads lines that begin with # into 1024 bytes. */
-const MAX_LINE_BYTES = 1000;
-/** Writes wait while the ring of parts has fewer free entries. Each running operation adds at most one. */
-const PART_SLACK = 128;
 /** With aof-strict-everysec, writes wait while the oldest unsynced record is older than this. */
 export const MAX_UNSYNCED_MS = 2000;
-
-const MARK_WORD = '#SKEIN-TX ';
 
 /** Appends the records of one shard in shared memory, and writes them to its file. Positions count record bytes. */
 export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
   /**
-   * See JournalMemory. A log entry is atomic and may begin at any operation. So operations need neither MULTI nor
-   * marks, and begin and end in database 0.
+   * See JournalMemory. A log entry is atomic and may begin at any operation. So operations need no MULTI,
+   * and begin and end in database 0.
    */
   readonly feedsKeeper: boolean;
   /** After `reserve` has failed: true if the records are too long for any journal, false if memory is short. */
@@ -60,13 +48,14 @@ export class Journal extends RecordLog {
   /** This thread's copy of the setting aof-strict-everysec. */
   isStrict = false;
   private readonly words: JournalWords;
-  private readonly i32: Int32Array;
+  /** The control memory of all journals. */
+  readonly i32: Int32Array;
   private readonly f64: Float64Array;
   /** The size of the chain in bytes. */
   private readonly capacityBytes: number;
   private readonly backlogBytes: number;
   private readonly drainer: JournalDrain;
-  private epoch = -1;
+  private generation = -1;
   /** The monotonic time of the operation whose records are appended. */
   private nowMs = 0;
 
@@ -82,7 +71,7 @@ export class Journal extends RecordLog {
     this.f64 = words.f64;
     this.capacityBytes = memory.blocks * memory.blockBytes;
     this.backlogBytes = memory.backlogBytes;
-    this.drainer = new JournalDrain(memory, words, shard, files, waits);
+    this.drainer = new JournalDrain(memory, words, files, waits);
   }
 
   protected override keptFrom(): number {
@@ -104,8 +93,8 @@ export class Journal extends RecordLog {
   begin(nowMs: number): void {
     const { f64, i32, words } = this;
     const head = f64[words.head];
-    if (head !== this.end() || i32[words.epoch] !== this.epoch) {
-      this.epoch = i32[words.epoch];
+    if (head !== this.end() || i32[words.generation] !== this.generation) {
+      this.generation = i32[words.generation];
       this.moveTo(head);
     }
     this.beginRecords(this.feedsKeeper ? 0 : i32[words.db]);
@@ -120,7 +109,7 @@ export class Journal extends RecordLog {
     const { i32, words } = this;
     const head = this.latchedHead();
     if (this.written() !== head) return this.trim();
-    i32[words.epoch]++;
+    i32[words.generation]++;
     this.restartAt(head);
   }
 
@@ -157,14 +146,13 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Returns true if writes have to wait, because too many bytes or transaction parts are not in the file. It is exact
+   * Returns true if writes have to wait, because too many bytes are not in the file. It is exact
    * only under the latch. A running operation may exceed the limit.
    */
   backlogFull(): boolean {
     const { i32, words } = this;
     const backlog = (i32[words.headLow] - i32[words.writtenLow]) >>> 0;
-    if (backlog > this.backlogBytes || (backlog > this.blockBytes && this.pool.isTight)) return true;
-    return ((i32[words.partHead] - i32[words.partTail]) | 0) > PART_RING - PART_SLACK;
+    return backlog > this.backlogBytes || (backlog > this.blockBytes && this.pool.isTight);
   }
 
   /**
@@ -205,7 +193,8 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Writes published records to the file (page cache). Returns false if another thread is writing, or a write failed.
+   * Writes the records published so far to the file (page cache), with the other parts of their transactions.
+   * Returns false if another thread is writing, or a write failed.
    * Then call it again in the next iteration of the event loop. `written()` returns how far it came;
    * JournalControl.state tells whether the disk has failed.
    */
@@ -218,19 +207,7 @@ export class Journal extends RecordLog {
    * after drain() returned false.
    */
   whenDrainFree(): Promise<unknown> | null {
-    const { i32, words } = this;
-    if (Atomics.load(i32, words.drain) === 0 || Atomics.compareExchange(i32, words.drain, 1, 2) === 0) return null;
-    const wait = Atomics.waitAsync(i32, words.drain, 2);
-    return wait.async ? wait.value : null;
-  }
-
-  /**
-   * Returns true if some transaction over several shards is published, but not in all its files. The number of written
-   * parts is read first, so a transaction that is published between the two reads cannot be missed.
-   */
-  partsUndrained(): boolean {
-    const written = Atomics.load(this.i32, GLOBAL.partsWritten);
-    return Atomics.load(this.i32, GLOBAL.partsPublished) !== written;
+    return this.drainer.whenFree();
   }
 
   /** Works like `drain`, but also tries again after a failed write. The journal thread calls it. */
@@ -288,48 +265,11 @@ export class Journal extends RecordLog {
     return this.f64[this.words.batches];
   }
 
-  // ---- transactions over several shards
-
-  /**
-   * Writes the mark lines of this part behind its records, for publishTransaction. `parts` has ` <shard>:<end>` of
-   * every part.
-   */
-  writeMarks(parts: readonly string[]): void {
-    const { f64, i32, words } = this;
-    const start = f64[words.head];
-    const markStart = this.end();
-    const lineStart = MARK_WORD + start;
-    let line = lineStart;
-    for (const part of parts) {
-      if (line.length + part.length + 2 > MAX_LINE_BYTES) {
-        this.rawText(line + '\r\n');
-        line = lineStart;
-      }
-      line += part;
-    }
-    this.rawText(line + '\r\n');
-    const ring = i32[words.partHead];
-    if (((ring - i32[words.partTail]) | 0) >= PART_RING)
-      throw new Error(`too many undrained transactions in shard ${this.shard}`);
-    const at = words.parts + (ring & (PART_RING - 1)) * PART_WORDS;
-    f64[at] = start;
-    f64[at + 1] = markStart;
-    Atomics.store(i32, words.partHead, (ring + 1) | 0);
-  }
-
-  /** Ends the part, for publishTransaction. Returns the position behind its records. */
-  closePart(): number {
-    this.transactionClose();
-    return this.end();
-  }
-
-  /** Increases a counter of the process, for publishTransaction. */
-  increase(counter: typeof GLOBAL.txBegun | typeof GLOBAL.txEnded | typeof GLOBAL.partsPublished, by = 1): void {
-    Atomics.add(this.i32, counter, by);
-  }
-
-  private rawText(text: string): void {
-    this.append(Buffer.from(text, 'latin1'), 0, text.length);
+  /** Works like `publish` for a part of a transaction in `epoch`. Only publishTransaction calls it. */
+  publishPart(epoch: number): void {
+    const { f64, words } = this;
+    if (f64[words.firstPart + epoch] === NO_PART) f64[words.firstPart + epoch] = f64[words.head];
+    this.publish();
   }
 }
 
@@ -340,14 +280,8 @@ export class Journal extends RecordLog {
 export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
   if (count === 1) journals[0].publish();
   if (count <= 1) return;
-  const hasMarks = !journals[0].feedsKeeper;
-  if (hasMarks) {
-    const parts: string[] = [];
-    for (let i = 0; i < count; i++) parts.push(` ${journals[i].shard}:${journals[i].closePart()}`);
-    for (let i = 0; i < count; i++) journals[i].writeMarks(parts);
-  }
-  journals[0].increase(GLOBAL.txBegun);
-  if (hasMarks) journals[0].increase(GLOBAL.partsPublished, count);
-  for (let i = 0; i < count; i++) journals[i].publish();
-  journals[0].increase(GLOBAL.txEnded);
+  const { i32 } = journals[0];
+  const epoch = enterEpoch(i32);
+  for (let i = 0; i < count; i++) journals[i].publishPart(epoch);
+  leaveEpoch(i32, epoch);
 }

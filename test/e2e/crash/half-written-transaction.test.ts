@@ -14,11 +14,11 @@ const SHARDS = 2;
 const FIRST = 'b';
 const SECOND = 'a';
 
-/** Writing the first shard's file takes so long that the second one is written meanwhile. */
-const SLOW_FIRST_FILE: Plant = {
-  file: 'src/storage/journal/journal-drain.ts',
-  text: 'private writePublished(): boolean {',
-  replacement: `private writePublished(): boolean { if (this.shard === 0) ${busy(300_000)}`,
+/** Delays the write to the second shard's file, while the first file already has its part. */
+const SLOW_SECOND_FILE: Plant = {
+  file: 'src/storage/journal/batch-writer.ts',
+  text: 'const length = this.end - this.start;',
+  replacement: `if (this.shard === 1) ${busy(300_000)} const length = this.end - this.start;`,
 };
 
 const servers = new ServerGroup();
@@ -30,16 +30,16 @@ describeSkein('a partly written transaction', () => {
     async (appendfsync) => {
       const options = { appendonly: 'yes', appendfsync };
       const skeinOptions = { workers: 2, shards: SHARDS };
-      const server = await servers.start({ ...planted([SLOW_FIRST_FILE]), options, skeinOptions });
+      const server = await servers.start({ ...planted([SLOW_SECOND_FILE]), options, skeinOptions });
       // The clients are on different workers. The reply to MSET is held until its file is written.
       const [one, other] = [await server.connect(), await server.connect()];
       one.call('MSET', FIRST, 'tx', SECOND, 'tx').catch(() => {});
-      await waitUntil('the other client sees it', async () => (await other.call('GET', SECOND)) === 'tx');
-      expect(await other.call('APPEND', SECOND, '+')).toBe('tx+'.length);
+      await waitUntil('the other client sees it', async () => (await other.call('GET', FIRST)) === 'tx');
+      expect(await other.call('APPEND', FIRST, '+')).toBe('tx+'.length);
       await server.kill();
       recordFaults('kills at a planted place');
       const again = servers.add(await server.restart(planted([])));
-      expect(await (await again.connect()).call('MGET', FIRST, SECOND)).toEqual(['tx', 'tx+']);
+      expect(await (await again.connect()).call('MGET', FIRST, SECOND)).toEqual(['tx+', 'tx']);
     },
   );
 });

@@ -24,7 +24,8 @@ const SEED = seedOf('CRASH_SEED');
 const CLIENTS = 3;
 const SHARDS = 2;
 const JOURNAL = 'src/storage/journal/journal.ts';
-const DRAIN = 'src/storage/journal/journal-drain.ts';
+const DRAIN = 'src/storage/journal/batch-writer.ts';
+const JOINT_FLUSH = 'src/storage/journal/joint-flush.ts';
 const SYNC_ROUND = 'src/storage/journal/group-commit.ts';
 const OUTBOX = 'src/server/net/outbox.ts';
 
@@ -52,10 +53,10 @@ const PHASES: readonly Phase[] = [
   phase(
     'one part of a transaction is published',
     JOURNAL,
-    'for (let i = 0; i < count; i++) journals[i].publish();',
-    `for (let i = 0; i < count; i++) { journals[i].publish(); if (i === 0) ${KILL} }`,
+    'for (let i = 0; i < count; i++) journals[i].publishPart(epoch);',
+    `for (let i = 0; i < count; i++) { journals[i].publishPart(epoch); if (i === 0) ${KILL} }`,
   ),
-  phase('published, not written', DRAIN, 'let at = writeHeaderFields(small, this.shard, end, length, safe, mark);'),
+  phase('published, not written', DRAIN, 'const length = this.end - this.start;'),
   phase(
     'half written',
     DRAIN,
@@ -63,7 +64,13 @@ const PHASES: readonly Phase[] = [
     `const share = globalThis.passages + 1 === N ? bytes >> 1 : bytes;
      const written = files.writeAt(fd, small, 0, share, fileBytes); ${KILL}`,
   ),
-  phase('written, position not yet published', DRAIN, 'words.storePosition(words.written, end);'),
+  phase('written, position not yet published', DRAIN, 'words.storeWritten(this.end);'),
+  phase(
+    'a joint flush has written one file',
+    JOINT_FLUSH,
+    'const member = members[done];',
+    `if (done === 1) ${KILL} const member = members[done];`,
+  ),
   phase('written, not synced', SYNC_ROUND, 'const failed = this.lanes.sync('),
   phase(
     'synced, not yet marked durable',
@@ -71,7 +78,7 @@ const PHASES: readonly Phase[] = [
     'for (const shard of dirty) this.publish(shard, isLogged);',
     `if (dirty.length > 0) ${KILL} for (const shard of dirty) this.publish(shard, isLogged);`,
   ),
-  phase('some shards are marked durable', SYNC_ROUND, 'words.storePosition(words.durable, this.heads[shard]);'),
+  phase('some shards are marked durable', SYNC_ROUND, 'words.storePosition(words.durable, this.cut[shard]);'),
   phase(
     'durable, waiting threads not yet woken',
     SYNC_ROUND,

@@ -7,8 +7,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
-import { type Plant, WITH_HUNTS } from '../../support/planted-server.ts';
+import { afterEach, describe, expect, test } from 'vitest';
+import { busy, type Plant, WITH_HUNTS } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { ConnectionLost } from '../../support/resp-client.ts';
 import { type Options, ServerGroup, ServerProcess } from '../../support/server-process.ts';
@@ -30,6 +30,9 @@ const EVERYSEC_MS = 2500;
 interface Run {
   readonly options: Options;
   readonly rounds: number;
+  readonly clients?: number;
+  /** Only kill the process, which keeps the page cache. */
+  readonly keepsPower?: boolean;
   readonly plants?: readonly Plant[];
   /** The kill comes after at most `maxAnswers` replies, but not before `minMs`. */
   readonly maxAnswers: number;
@@ -52,6 +55,8 @@ async function crashAgainAndAgain(run: Run): Promise<number> {
   const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));
   directories.push(directory);
   const skeinOptions = { workers: 2, shards: SHARDS, ...run.options };
+  const { shards } = skeinOptions;
+  const { clients = CLIENTS } = run;
   const start = { directory, options: { appendonly: 'yes' }, skeinOptions, ...withNotedSyncs(directory, run.plants) };
   let server = await servers.start(start);
   let contents: KeyValues[] = [];
@@ -65,15 +70,15 @@ async function crashAgainAndAgain(run: Run): Promise<number> {
       killedAtMs = performance.now();
       server.signal('SIGKILL');
     };
-    const load = { clients: CLIENTS, seed: SEED + round, pipelines: Infinity, maxDepth: 30, onAnswer };
+    const load = { clients, seed: SEED + round, pipelines: Infinity, maxDepth: 30, onAnswer };
     const rewriter = run.rewrites ? keepRewriting(server) : Promise.resolve();
     const histories = await runLoad(server, load, contents);
     await rewriter;
     await server.exit();
-    dropped += losePower(directory, SHARDS, roll);
+    if (!run.keepsPower) dropped += losePower(directory, shards, roll);
     server = servers.add(await ServerProcess.start(start));
-    contents = await readBack(server, CLIENTS);
-    const durability = { shards: SHARDS, durable: run.durable(killedAtMs) };
+    contents = await readBack(server, clients);
+    const durability = { shards, durable: run.durable(killedAtMs) };
     for (const history of histories) checkRecovered(history, contents[history.client], durability);
   }
   return dropped;
@@ -137,6 +142,41 @@ describeSkein(`power loss (seed ${SEED})`, () => {
       rounds: ROUNDS,
       maxAnswers: 2000,
       durable: () => (history, shard) => (shard === 1 ? ACKNOWLEDGED(history) : 0),
+    });
+  });
+
+  const ALWAYS_SHARDS = [1, 6, 11];
+  const policies = [...ALWAYS_SHARDS.flatMap((shard) => [shard, 'always']), 2, 'everysec', 9, 'everysec'];
+  const large: Run = {
+    options: { shards: 16, workers: 8, 'connection-routing': 'even', appendfsync: 'no', 'shard-appendfsync': policies },
+    clients: 16,
+    rounds: 2 * ROUNDS,
+    maxAnswers: 6000,
+    durable: () => (history, shard) => (ALWAYS_SHARDS.includes(shard) ? ACKNOWLEDGED(history) : 0),
+  };
+  const UNLINKED_BATCHES: Plant = {
+    file: 'src/storage/journal/joint-flush.ts',
+    text: 'members[(done + 1) % count]',
+    replacement: 'null',
+  };
+  const INCONSISTENT_CUT: Plant = {
+    file: 'src/storage/journal/joint-flush.ts',
+    text: 'const head = words.loadHead(writer.start);',
+    // Other workers publish between the reads of the heads, and the batches take parts of the open epoch.
+    replacement: `${busy(500)} const head = words.loadHead(writer.start); writer.end = head; continue;`,
+  };
+
+  describe.each<[string, Run, Plant]>([
+    ['kills', { ...large, keepsPower: true, durable: () => ACKNOWLEDGED }, INCONSISTENT_CUT],
+    ['power losses', large, UNLINKED_BATCHES],
+  ])('%s with 16 shards, 8 workers and mixed policies', (_, run, plant) => {
+    test('lose nothing acknowledged and tear no transaction', async () => {
+      await crashAgainAndAgain(run);
+    });
+
+    if (!WITH_HUNTS) return;
+    test('detect a planted inconsistent cut', { timeout: 900_000 }, async () => {
+      await expect(crashAgainAndAgain({ ...run, rounds: 60, plants: [plant] })).rejects.toThrow(/in part/);
     });
   });
 

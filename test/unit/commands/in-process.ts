@@ -56,7 +56,7 @@ import { createReplicationMemory } from '../../../src/storage/backlog/replicatio
 import { StreamLog } from '../../../src/storage/backlog/stream-log.ts';
 import { DiskWaits } from '../../../src/storage/journal/disk-waits.ts';
 import type { Journal } from '../../../src/storage/journal/journal.ts';
-import { createJournalMemory, POLICY, type Policy } from '../../../src/storage/journal/journal-memory.ts';
+import { createJournalMemory, GLOBAL, POLICY, type Policy } from '../../../src/storage/journal/journal-memory.ts';
 import { SLOTS } from '../../../src/storage/keyspace/slot.ts';
 import { lifetimeOf } from '../../../src/storage/shard/lifetimes.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
@@ -107,6 +107,8 @@ export interface JournalRecord {
 /** Stands in for a shard's journal and keeps the records. */
 class RecordingJournal {
   readonly enabled: boolean;
+  /** The words in which publishTransaction counts transactions. */
+  readonly i32 = new Int32Array(GLOBAL.flush);
   readonly shard: number;
   private readonly log: JournalRecord[];
   private readonly reader = new RequestReader();
@@ -159,15 +161,12 @@ class RecordingJournal {
   transactionOpen(): void {
     this.staged.push({ db: 0, owed: 0, words: ['MULTI'] });
   }
-  transactionClose(): void {}
-  closePart(): number {
-    return 0;
-  }
   end(): number {
     return 0;
   }
-  writeMarks(): void {}
-  increase(): void {}
+  publishPart(): void {
+    this.publish();
+  }
   publish(): void {
     for (const { db, owed, words } of this.staged) {
       if (owed !== 0) throw new Error(`a journal record lacks ${owed} arguments`);

@@ -82,7 +82,8 @@ export class JournalSink extends RecordSink {
     for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
-    if ((ctx.heldCount > 1 || ctx.isBatch) && !journal.feedsKeeper) journal.transactionOpen();
+    // Recovery keeps whole batches. MULTI is for Redis's tools, which see one file, so it cannot help across shards.
+    if (ctx.isBatch && ctx.heldCount === 1 && !journal.feedsKeeper) journal.transactionOpen();
   }
 
   override publish(ctx: Operation): boolean {

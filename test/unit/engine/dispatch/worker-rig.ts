@@ -55,6 +55,7 @@ import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
 import type { Journal } from '../../../../src/storage/journal/journal.ts';
+import { GLOBAL } from '../../../../src/storage/journal/journal-memory.ts';
 import { shardOfSlot, slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 import { createSharedMemory, FIRST_WORKER, type SharedMemory } from '../../../../src/storage/shard/shared-memory.ts';
@@ -77,6 +78,8 @@ const HASH_KEY: [number, number] = [1, 2];
 /** A stub of a shard's journal that supports the gate checks and counts records. */
 export class StubJournal {
   readonly shard: number;
+  /** The words in which publishTransaction counts transactions. */
+  readonly i32 = new Int32Array(GLOBAL.flush);
   enabled = true;
   full = false;
   records = 0;
@@ -99,18 +102,15 @@ export class StubJournal {
   argNumber(): void {}
   argBig(): void {}
   transactionOpen(): void {}
-  transactionClose(): void {}
-  closePart(): number {
-    return 0;
-  }
   end(): number {
     return 0;
   }
   head(): number {
     return 0;
   }
-  writeMarks(): void {}
-  increase(): void {}
+  publishPart(): void {
+    this.publish();
+  }
   publish(): void {
     this.records += this.staged;
     this.staged = 0;

@@ -157,18 +157,15 @@ test('without undrained transactions, only the touched journals are checked', as
   expect(world.journals[3].written()).toBe(0);
 });
 
-test('if a transaction is not yet in all its files, all journals are written first', async () => {
+test('if a transaction is not yet in all its files, all its parts are written first', async () => {
   const world = new World(4);
   const sink = new Sink();
   for (const shard of [0, 2]) world.stage(shard);
   publishTransaction([world.journals[0], world.journals[2]]);
-  expect(world.journals[2].drain()).toBe(true);
-  expect(world.journals[1].partsUndrained()).toBe(true);
   world.batch(sink, 'saw part 2', 2);
   expect(sink.sent).toBe('');
   await waitUntil('the other part is written', () => sink.sent !== '');
   expect(world.journals[0].written()).toBe(world.journals[0].head());
-  expect(world.journals[1].partsUndrained()).toBe(false);
   world.strangersAsked = 0;
   world.batch(sink, 'again', 2);
   await waitUntil('the turn of the loop ends', () => sink.sent === '+saw part 2\r\n+again\r\n');

@@ -45,13 +45,13 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
 
   test('first line of a journal file', () => {
     const line = { shard: 1, shards: 4, start: 9007199254740991, salt: 0xdeadbeef };
-    const text = '#SKEIN-AOF 1 1 4 9007199254740991 deadbeef 53656441\r\n';
+    const text = '#SKEIN-AOF 2 1 4 9007199254740991 deadbeef 9a7a6cfe\r\n';
     expect(formatFileLine(line).toString()).toBe(text);
     expect(parseFileLine(Buffer.from(`${text}more`))).toEqual({ line, bytes: text.length });
     expect(text.length).toBeLessThan(MAX_FILE_LINE_BYTES);
   });
 
-  test('batches, records, marks', () => {
+  test('batches, records, links', () => {
     const files = new MemoryFiles();
     const memory = createJournalMemory(2, { blockBytes: 256, chainBytes: 64 * 1024 });
     const journals = [0, 1].map((shard) => {
@@ -63,9 +63,9 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
     journals[0].begin(1);
     journals[0].verbatim(0, frame, 0, frame.length);
     journals[0].publish();
+    journals[0].drain();
     for (const journal of journals) {
       journal.begin(1);
-      journal.transactionOpen();
       journal.command(12, 2);
       journal.argText('DEL');
       journal.argText('');
@@ -80,24 +80,18 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
         '#SKEIN 0 1000000000000051 51 1000000000000000 - 77046d21\r\n',
         '*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n',
         '*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2\r\n\x00\xff\r\n',
-        '#SKEIN 0 1000000000000189 138 1000000000000000 72 be8391d9\r\n',
-        '*1\r\n$5\r\nMULTI\r\n',
+        '#SKEIN 0 1000000000000094 43 1000000000000000 1:1000000000000044 31ac0928\r\n',
         '*2\r\n$6\r\nSELECT\r\n$2\r\n12\r\n',
         '*2\r\n$3\r\nDEL\r\n$0\r\n\r\n',
-        '*1\r\n$4\r\nEXEC\r\n',
-        '#SKEIN-TX 1000000000000051 0:1000000000000123 1:1000000000000073\r\n',
-        '#SKEIN 0 1000000000000189 0 1000000000000000 - 9e5f8314\r\n',
+        '#SKEIN 0 1000000000000094 0 1000000000000000 - 21677e5c\r\n',
       ].join(''),
     );
     expect(files.content('1').toString('latin1')).toBe(
       [
-        '#SKEIN 1 1000000000000139 138 1000000000000001 72 aec87277\r\n',
-        '*1\r\n$5\r\nMULTI\r\n',
+        '#SKEIN 1 1000000000000044 43 1000000000000001 0:1000000000000094 ecf1ddfb\r\n',
         '*2\r\n$6\r\nSELECT\r\n$2\r\n12\r\n',
         '*2\r\n$3\r\nDEL\r\n$0\r\n\r\n',
-        '*1\r\n$4\r\nEXEC\r\n',
-        '#SKEIN-TX 1000000000000001 0:1000000000000123 1:1000000000000073\r\n',
-        '#SKEIN 1 1000000000000139 0 1000000000000001 - 03b4e3a0\r\n',
+        '#SKEIN 1 1000000000000044 0 1000000000000001 - 0cb14cb8\r\n',
       ].join(''),
     );
   });
@@ -125,6 +119,8 @@ describe('lines', () => {
     '#SKEIN 0 10 5 0 - 0123456A\r\n',
     '#SKEIN 0 10 05 0 - 01234567\r\n',
     '#SKEIN 0 10 11 0 - 01234567\r\n',
+    '#SKEIN 0 10 5 0 1: 01234567\r\n',
+    '#SKEIN 0 10 5 0 1:07 01234567\r\n',
     '#SKEIN 0 10 5 0 5 01234567\r\n',
     '#SKEIN 0 10 5 0 01234567\r\n',
     '#SKEIN 0 10 5 0 - 01234567\n',

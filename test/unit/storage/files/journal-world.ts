@@ -87,7 +87,6 @@ export class JournalWorld {
     for (const shard of shards) {
       const journal = this.journals[shard];
       journal.begin(this.nowMs + 1);
-      if (shards.length > 1) journal.transactionOpen();
       journal.command(0, 3);
       journal.argText('SET');
       journal.argText(key);

@@ -389,17 +389,25 @@ describe('the cut over several shards', () => {
         (units, kept, drains) => {
           const world = new JournalWorld(new MemoryFiles(), 3, POLICY.no);
           const model: ModelUnit[][] = [[], [], []];
-          const ids: string[][] = [[], [], []];
+          const records: { text: string; end: number }[][] = [[], [], []];
+          let flushes = 0;
+          // Recovery keeps or drops whole flushes.
+          const flush = (shard: number): void => {
+            const starts = world.journals.map((journal) => journal.written());
+            world.journals[shard].drain();
+            world.journals.forEach((journal, i) => {
+              if (journal.written() > starts[i])
+                model[i].push({ start: starts[i], end: journal.written(), id: flushes });
+            });
+            flushes++;
+          };
           units.forEach((shards, id) => {
-            const starts = world.journals.map((journal) => journal.head());
             world.unit(shards, `k${id}`, 'v');
-            for (const shard of shards) {
-              model[shard].push({ start: starts[shard], end: world.journals[shard].head(), id });
-              ids[shard].push(`0 SET k${id} v`);
-              if (drains[id]) world.journals[shard].drain();
-            }
+            for (const shard of shards)
+              records[shard].push({ text: `0 SET k${id} v`, end: world.journals[shard].head() });
+            if (drains[id]) flush(shards[0]);
           });
-          for (const journal of world.journals) journal.drain();
+          [0, 1, 2].forEach(flush);
           const files = world.files.clone();
           const available = kept.map((share, shard) => {
             const content = files.content(incrementPath(shard));
@@ -412,8 +420,10 @@ describe('the cut over several shards', () => {
           const truncated = files.clone();
           const again = new JournalWorld(files, 3);
           expect(again.journals.map((journal) => journal.head())).toEqual(expected);
-          again.replayed.forEach((records, shard) => {
-            expect(records).toEqual(ids[shard].filter((_, i) => model[shard][i].end <= expected[shard]));
+          again.replayed.forEach((replayed, shard) => {
+            expect(replayed).toEqual(
+              records[shard].filter(({ end }) => end <= expected[shard]).map(({ text }) => text),
+            );
           });
           expect(new JournalWorld(files.clone(), 3).warnings).toEqual([]);
           // A recovery that was interrupted after truncating some of the files reaches the same cut.

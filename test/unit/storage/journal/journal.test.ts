@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { createPoolMemory, PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import { OPEN } from '../../../../src/env/files.ts';
 import { parseHeader } from '../../../../src/storage/journal/batch-header.ts';
-import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
+import { Journal } from '../../../../src/storage/journal/journal.ts';
 import {
   createJournalMemory,
   JOURNAL_STATE,
@@ -179,58 +179,6 @@ describe('Journal', () => {
     expect([journal.reserve(capacity), journal.reserve(capacity + 1)]).toEqual([true, false]);
     const greatest = 256 * 48 - 2 * 256;
     expect([journal.reserve(greatest, true), journal.reserve(greatest + 1, true)]).toEqual([true, false]);
-  });
-
-  test('a part of a multi-shard transaction opens a batch and names all parts', () => {
-    const { files, journals } = world(3);
-    const set = Buffer.from(frame('SET', 'k', 'v'));
-    for (const journal of journals) {
-      journal.begin(1);
-      journal.verbatim(0, set, 0, set.length);
-      journal.publish();
-    }
-    for (const journal of [journals[0], journals[2]]) {
-      journal.begin(2);
-      journal.transactionOpen();
-      journal.verbatim(0, set, 0, set.length);
-      journal.verbatim(0, set, 0, set.length);
-    }
-    publishTransaction([journals[0], journals[2]]);
-    journals[2].begin(3);
-    journals[2].verbatim(0, set, 0, set.length);
-    journals[2].publish();
-    for (const journal of journals) journal.drain();
-    const first = frame('SELECT', '0') + set.toString();
-    const inner = frame('MULTI') + set + set + frame('EXEC');
-    const end = first.length + inner.length;
-    const mark = `#SKEIN-TX ${first.length} 0:${end} 2:${end}\r\n`;
-    expect(records(files.content('shard-0'))).toBe(first + inner + mark);
-    expect(records(files.content('shard-1'))).toBe(first);
-    expect(records(files.content('shard-2'))).toBe(first + inner + mark + set);
-    const file = files.content('shard-2');
-    const one = parseHeader(file, 0, file.length)!;
-    expect(one).toMatchObject({ shard: 2, end: first.length, bytes: first.length, mark: -1 });
-    const two = parseHeader(file, one.lineBytes + one.bytes, file.length)!;
-    expect(two).toMatchObject({ bytes: inner.length + mark.length + set.length, mark: inner.length });
-  });
-
-  test('long lists of parts become several mark lines of less than 1024 bytes', () => {
-    const { files, journals } = world(100, 9_007_199_254_000_000, 256, 64);
-    const set = Buffer.from(frame('SET', 'k', 'v'));
-    for (const journal of journals) {
-      journal.begin(2);
-      journal.verbatim(0, set, 0, set.length);
-    }
-    publishTransaction(journals);
-    for (const journal of journals) journal.drain();
-    const lines = records(files.content('shard-42'))
-      .split('\r\n')
-      .filter((line) => line.startsWith('#'));
-    expect(lines.length).toBeGreaterThan(1);
-    const parts = lines.flatMap((line) => line.split(' ').slice(2));
-    const end = 9_007_199_254_000_000 + frame('SELECT', '0').length + set.length;
-    expect(parts).toEqual(journals.map((_, shard) => `${shard}:${end}`));
-    for (const line of lines) expect(line.length).toBeLessThan(1022);
   });
 
   test('on a full disk, the file is truncated to whole batches, the failure is flagged, and a retry writes the rest', () => {

@@ -1,0 +1,144 @@
+/**
+ * Appends batches of records to the file of one shard, in two phases, so that a joint flush can change several files or
+ * none.
+ *
+ *   tryLock ─► set `end` ─► write ─► commit, or rollBack ─► unlock
+ *
+ * Invariant 1: only the thread with the shard's lock `drain` writes to the file and moves `written`.
+ * Invariant 2: the first `fileBytes` bytes of the file are whole batches, and every write begins after them.
+ */
+import { crc32 } from 'node:zlib';
+import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { errnoOf, type Files, writeAllParts } from '../../env/files.ts';
+import {
+  type BatchLink,
+  CRC_FIELD_BYTES,
+  headerCrc,
+  MAX_HEADER_BYTES,
+  writeHeaderCrc,
+  writeHeaderFields,
+} from './batch-header.ts';
+import { GLOBAL, JOURNAL_STATE, type JournalMemory, type JournalWords, releaseWord } from './journal-memory.ts';
+
+/** Smaller batches are copied after their header, which is cheaper than a vectored write. */
+const SMALL_BATCH_BYTES = 16 * 1024;
+/** The max number of buffers in one system call. The system allows 1024. */
+const MAX_BUFFERS = 512;
+
+/** The buffer for headers and small batches. It is used only during one call, so the thread's journals share it. */
+const small = Buffer.alloc(MAX_HEADER_BYTES + SMALL_BATCH_BYTES);
+const smallMemory = small.buffer;
+
+/** One thread's writer for one shard. Writes block the thread. Failures are recorded in shared memory, not thrown. */
+export class BatchWriter implements BatchLink {
+  readonly shard: number;
+  readonly words: JournalWords;
+  /** The next batch has the positions [start, end). `tryLock` sets both to the written position. */
+  start = 0;
+  end = 0;
+  private readonly chain: ChainReader;
+  private readonly bell: Doorbell;
+  /** The size of the last batch in the file, with its header. */
+  private batchBytes = 0;
+
+  constructor(memory: JournalMemory, words: JournalWords) {
+    this.shard = memory.firstShard + words.shard;
+    this.words = words;
+    this.chain = new ChainReader(memory.pools[words.shard], memory, words);
+    this.bell = new Doorbell(words.i32, GLOBAL.bell);
+  }
+
+  /** The system's error number if the last write has failed, else 0. */
+  get errno(): number {
+    return this.words.i32[this.words.writeError];
+  }
+
+  /** Takes the shard's lock `drain`. Returns false if another thread has it. */
+  tryLock(): boolean {
+    const { words } = this;
+    if (Atomics.compareExchange(words.i32, words.drain, 0, 1) !== 0) return false;
+    this.start = this.end = words.loadPosition(words.written);
+    return true;
+  }
+
+  unlock(): void {
+    releaseWord(this.words.i32, this.words.drain);
+  }
+
+  /**
+   * Writes the batch; see batch-header.ts for `link` and `safe`. Returns false if the file is closed, or if the write
+   * failed and was rolled back.
+   */
+  write(files: Files, link: BatchLink | null, safe = this.words.loadPosition(this.words.synced)): boolean {
+    const { i32, f64, fd, fileBytes } = this.words;
+    if (i32[fd] < 0) return false;
+    const length = this.end - this.start;
+    const fieldsEnd = writeHeaderFields(small, this.shard, this.end, length, safe, link);
+    this.batchBytes = fieldsEnd + CRC_FIELD_BYTES + length;
+    try {
+      if (length <= SMALL_BATCH_BYTES) this.writeCopy(files, i32[fd], f64[fileBytes], fieldsEnd);
+      else this.writeRanges(files, i32[fd], f64[fileBytes], fieldsEnd);
+      return true;
+    } catch (error) {
+      this.rollBack(files);
+      Atomics.store(i32, GLOBAL.errno, errnoOf(error));
+      Atomics.store(i32, GLOBAL.brokenShard, this.shard);
+      this.reportFailure(errnoOf(error));
+      return false;
+    }
+  }
+
+  private writeCopy(files: Files, fd: number, fileBytes: number, fieldsEnd: number): void {
+    const { i32, salt } = this.words;
+    const bytes = this.batchBytes;
+    // The fields lie directly before the records for a moment, so that one call computes the checksum of both.
+    small.copyWithin(CRC_FIELD_BYTES, 0, fieldsEnd);
+    this.chain.copyOut(this.start, this.end, small, fieldsEnd + CRC_FIELD_BYTES);
+    const crc = crc32(new Uint8Array(smallMemory, CRC_FIELD_BYTES, bytes - CRC_FIELD_BYTES), i32[salt] >>> 0);
+    small.copyWithin(0, CRC_FIELD_BYTES, fieldsEnd + CRC_FIELD_BYTES);
+    writeHeaderCrc(small, fieldsEnd, crc);
+    const written = files.writeAt(fd, small, 0, bytes, fileBytes);
+    if (written < bytes) writeAllParts(files, fd, [small.subarray(written, bytes)], fileBytes + written);
+  }
+
+  private writeRanges(files: Files, fd: number, offset: number, fieldsEnd: number): void {
+    const ranges = this.chain.ranges(this.start, this.end);
+    let crc = headerCrc(small, 0, fieldsEnd, this.words.i32[this.words.salt]);
+    for (const range of ranges) crc = crc32(range, crc);
+    ranges.unshift(small.subarray(0, writeHeaderCrc(small, fieldsEnd, crc)));
+    for (let i = 0; i < ranges.length; i += MAX_BUFFERS) {
+      const buffers = ranges.slice(i, i + MAX_BUFFERS);
+      const bytes = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
+      writeAllParts(files, fd, buffers, offset);
+      offset += bytes;
+    }
+  }
+
+  /** Moves the written position past the batch, which lets replies leave. */
+  commit(): void {
+    const { words } = this;
+    words.f64[words.fileBytes] += this.batchBytes;
+    words.f64[words.batches]++;
+    words.storeWritten(this.end);
+    words.i32[words.writeError] = 0;
+  }
+
+  /** Removes the uncommitted batch from the file. Its records stay in memory. */
+  rollBack(files: Files): void {
+    const { i32, f64, fd, fileBytes } = this.words;
+    try {
+      files.truncate(i32[fd], f64[fileBytes]);
+    } catch {
+      // Recovery cuts the batch off, and the next attempt writes at least as many bytes at the same offset.
+    }
+  }
+
+  /** Records that the shard's records cannot be written, and wakes the journal thread, which retries. */
+  reportFailure(errno: number): void {
+    const { i32, writeError } = this.words;
+    i32[writeError] = errno;
+    Atomics.or(i32, GLOBAL.state, JOURNAL_STATE.writeFailed);
+    this.bell.ring();
+  }
+}
