@@ -49,6 +49,7 @@
 import { performance } from 'node:perf_hooks';
 import type { Doorbell } from './doorbell.ts';
 import type { Heartbeats } from './heartbeats.ts';
+import { loadAfterWrite } from './memory-order.ts';
 import { spinPause } from './spin-pause.ts';
 
 export const MAX_THREAD = 63;
@@ -147,8 +148,8 @@ export class Latch {
     const bit = 1 << (me & 31);
     Atomics.store(words, index + me * LINE_WORDS, (this.shares = (this.shares & 0xfffffff) + 1));
     this.isSharing = true;
-    while (Atomics.load(words, index) === 0) {
-      if ((Atomics.load(words, sharers) & bit) !== 0) {
+    while (loadAfterWrite(words, index) === 0) {
+      if ((loadAfterWrite(words, sharers) & bit) !== 0) {
         this.memory?.follow();
         return true;
       }
@@ -287,7 +288,7 @@ export class Latch {
   /** Completes an acquisition, or gives the word back and returns false. Usually it only reads the latch's own line. */
   private taken(closes: boolean): boolean {
     const { words, index } = this;
-    const wasShared = (Atomics.load(words, index + SHARERS) | Atomics.load(words, index + SHARERS + 1)) !== 0;
+    const wasShared = (loadAfterWrite(words, index + SHARERS) | loadAfterWrite(words, index + SHARERS + 1)) !== 0;
     if (wasShared && !this.outlastSharers()) {
       if (closes) words[index + CLOSED] = 1;
       // A sharer that is still there wakes the threads that have begun to wait meanwhile.
@@ -359,10 +360,11 @@ export class Latch {
     this.wakeWaiting();
   }
 
+  /** Wakes the waiting set. It follows the atomic write that has made the latch available. */
   private wakeWaiting(): void {
     const { words, index, doorbells } = this;
     for (let half = 0; half < 2; half++) {
-      if (Atomics.load(words, index + WAITING + half) === 0) continue;
+      if (loadAfterWrite(words, index + WAITING + half) === 0) continue;
       let set = Atomics.exchange(words, index + WAITING + half, 0);
       while (set !== 0) {
         const bit = 31 - Math.clz32(set);

@@ -43,3 +43,11 @@ export function fenceAfterWrite(): void {
   Atomics.store(ownWord, 0, 0);
   Atomics.load(ownWord, 0);
 }
+
+/**
+ * Works like Atomics.load, but only directly after an atomic write of this thread, and never to poll. On x86 that write
+ * is a full fence, so a plain read is enough. It saves a call, because V8 does not inline Atomics.
+ */
+export function loadAfterWrite(words: Int32Array, index: number): number {
+  return KEEPS_ORDER ? words[index] : Atomics.load(words, index);
+}
