@@ -71,12 +71,13 @@ function setPairs(ctx: CommandContext, args: Args): void {
 
 /** Journals an MSET of the shard's own pairs. */
 function effectOfShard(ctx: CommandContext, args: Args, shard: number): void {
+  const { shardOfArg } = ctx;
   let pairs = 0;
-  for (let i = 1; i < args.count; i += 2) if (ctx.space(i).shard === shard) pairs++;
+  for (let i = 1; i < args.count; i += 2) if (shardOfArg[i] === shard) pairs++;
   const effect = ctx.effectIn(ctx.spaceOf(shard), ctx.db, 1 + 2 * pairs);
   effect.argText('MSET');
   for (let i = 1; i < args.count; i += 2) {
-    if (ctx.space(i).shard !== shard) continue;
+    if (shardOfArg[i] !== shard) continue;
     effect.arg(args.buf, args.starts[i], args.ends[i]);
     effect.arg(args.buf, args.starts[i + 1], args.ends[i + 1]);
   }

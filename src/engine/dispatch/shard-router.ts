@@ -1,5 +1,6 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
 
+import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Args } from '../../resp/args.ts';
@@ -36,7 +37,7 @@ export class ShardRouter {
   private readonly shards: number;
   private readonly needsSlots: boolean;
   private readonly shardOfSlot: Uint8Array;
-  private readonly needed: Uint8Array;
+  private readonly needed = new ShardSet();
   private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
 
   constructor(ctx: CommandContext, hasher: HalfSipHash) {
@@ -45,7 +46,6 @@ export class ShardRouter {
     this.shards = ctx.spaces.length;
     this.needsSlots = this.shards > 1 || ctx.spaces[0].slots !== null;
     this.shardOfSlot = ctx.shardOfSlot;
-    this.needed = new Uint8Array(this.shards);
   }
 
   /** Computes hash and shard of key argument `arg`. Returns the shard or KEY_TOO_LONG. */
@@ -118,17 +118,16 @@ export class ShardRouter {
     const keys = this.keysOf(command, args);
     // The handler replies with the error before it looks up a key.
     if (keys < 0) return this.hold(0);
-    for (let shard = 0; shard < this.shards; shard++) needed[shard] = 0;
+    needed.clear();
     for (let i = 0; i < keys; i++) {
       const arg = this.keyArgs[i];
       const shard = this.locate(args, arg);
       if (shard < 0) return shard;
-      needed[shard] = 1;
+      needed.add(shard);
       if (keys > 1) this.prefetcher.add(ctx.spaces[shard], db, ctx.hashes[arg]);
     }
-    this.prefetcher.run();
-    ctx.heldCount = 0;
-    for (let shard = 0; shard < this.shards; shard++) if (needed[shard] !== 0) ctx.held[ctx.heldCount++] = shard;
+    if (keys > 1) this.prefetcher.run();
+    ctx.heldCount = needed.writeTo(ctx.held);
     if (ctx.heldCount === 0) return this.hold(0);
     return ctx.heldCount === 1 ? ctx.held[0] : SEVERAL_SHARDS;
   }

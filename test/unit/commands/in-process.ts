@@ -164,6 +164,9 @@ class RecordingJournal {
   end(): number {
     return 0;
   }
+  latchedHead(): number {
+    return 0;
+  }
   publishPart(): void {
     this.publish();
   }

@@ -5,6 +5,7 @@
  * Invariant 1: the records of an operation become visible together, after all of them are written
  *              (rule "closed records").
  */
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
@@ -19,6 +20,7 @@ export class JournalSink extends RecordSink {
   /** Journals that have records of this operation; the first `openCount`. */
   private readonly open: Journal[] = [];
   private openCount = 0;
+  private readonly openShards = new ShardSet();
   /** Journals that hold blocks for a long record of this operation. */
   private readonly holding: Journal[] = [];
   private readonly filter: DurabilityFilter;
@@ -79,7 +81,8 @@ export class JournalSink extends RecordSink {
   }
 
   private openJournal(ctx: Operation, journal: Journal): void {
-    for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return;
+    if (this.openShards.has(journal.shard)) return;
+    this.openShards.add(journal.shard);
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
     // Recovery keeps whole batches. MULTI is for Redis's tools, which see one file, so it cannot help across shards.
@@ -93,6 +96,7 @@ export class JournalSink extends RecordSink {
       return false;
     }
     this.openCount = 0;
+    this.openShards.clear();
     if (ctx.changes === null) publishTransaction(this.open, count);
     else ctx.changes.publish(this.open, count, ctx.rules?.hasAlways === true);
     if (this.holding.length > 0) this.releaseHeld();
@@ -101,6 +105,7 @@ export class JournalSink extends RecordSink {
 
   override discard(): void {
     this.openCount = 0;
+    this.openShards.clear();
     if (this.holding.length > 0) this.releaseHeld();
   }
 
@@ -136,7 +141,6 @@ export class JournalSink extends RecordSink {
 
   /** Returns the unpublished bytes of this operation, which Journal.reserve does not count. */
   private stagedBytes(journal: Journal): number {
-    for (let i = 0; i < this.openCount; i++) if (this.open[i] === journal) return journal.end() - journal.head();
-    return 0;
+    return this.openShards.has(journal.shard) ? journal.end() - journal.latchedHead() : 0;
   }
 }

@@ -10,6 +10,7 @@
  * Invariant 2: after `endTransaction` the caller keeps no reference to the transaction or its bytes, because both are
  *              reused.
  */
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import { newArray, newBuffer, requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -22,7 +23,6 @@ const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;
 const QUEUED_BYTES = 64;
 /** The heap memory of a queued command: its entries in the lists of commands and of changes, while these grow. */
 export const QUEUED_HEAP_BYTES = 40;
-const MAX_SHARDS = 256;
 const FIRST_CHUNK_BYTES = 4096;
 const MAX_CHUNK_BYTES = 1 << 20;
 const FIRST_WORDS = 512;
@@ -47,8 +47,8 @@ const targets = new LastView();
 /** The queue of one MULTI. Get one from `newTransaction`, and give it back with `endTransaction`. */
 export class Transaction {
   readonly commands: CommandInfo[] = [];
-  /** A flag for each shard: 1 if a queued command uses it. */
-  readonly shards = new Uint8Array(MAX_SHARDS);
+  /** The shards that the queued commands use. */
+  readonly shards = new ShardSet();
   /** A command was refused, so EXEC fails (EXECABORT). */
   aborted = false;
   /**
@@ -167,7 +167,7 @@ export class Transaction {
 
   clear(): void {
     this.commands.length = 0;
-    this.shards.fill(0);
+    this.shards.clear();
     this.chunks.length = 1;
     if (this.words.length > KEPT_WORDS) this.words = new Int32Array(FIRST_WORDS);
     this.used = this.wordsUsed = this.bytes = this.reservedBytes = this.flagBits = 0;

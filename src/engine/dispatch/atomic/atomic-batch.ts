@@ -14,6 +14,7 @@
  *              (rule "closed records").
  */
 
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
@@ -51,53 +52,50 @@ export class AtomicBatch {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
   private readonly shards: number;
-  private readonly latchedMark: Uint8Array;
+  private readonly latchedSet = new ShardSet();
 
   constructor(executor: Executor) {
     this.executor = executor;
     this.ctx = executor.ctx;
     this.shards = executor.latching.latches.length;
     this.latched = new Int32Array(this.shards);
-    this.latchedMark = new Uint8Array(this.shards);
   }
 
   /** Begins a new batch. */
   beginCollecting(): void {
-    // A loop is used because `fill` is a call into the runtime.
-    for (let shard = 0; shard < this.shards; shard++) this.latchedMark[shard] = 0;
+    this.latchedSet.clear();
     this.latchedCount = 0;
   }
 
   /** Adds a shard to the batch. */
   collectShard(shard: number): void {
-    this.latchedMark[shard] = 1;
+    this.latchedSet.add(shard);
   }
 
   /** Adds the shards that `markShards` has marked. */
-  collectMarked(marks: Uint8Array): void {
-    const { latchedMark } = this;
-    for (let shard = 0; shard < this.shards; shard++) latchedMark[shard] |= marks[shard];
+  collectMarked(marks: ShardSet): void {
+    this.latchedSet.addAll(marks);
   }
 
   /**
    * Marks the shards that a command will use, and keeps the location of its key in `args`. Marks all shards if they are
    * not known before the command runs. Needs no latches.
    */
-  markShards(command: Command, args: Args, marks: Uint8Array): void {
+  markShards(command: Command, args: Args, marks: ShardSet): void {
     if (command.run === null && !command.isScript) return;
     const { executor, ctx } = this;
     if (command.oneKey) {
       if (args.located === command.firstKey || executor.router.locateAhead(args, command.firstKey) >= 0)
-        marks[args.keyShard] = 1;
+        marks.add(args.keyShard);
       return;
     }
     // A script can use any key, and EXEC cannot be undone to get more latches.
     if (command.reach !== REACH.keys || command.isScript) {
-      marks.fill(1);
+      for (let shard = 0; shard < this.shards; shard++) marks.add(shard);
       return;
     }
     if (executor.router.route(command, args, 0) < SEVERAL_SHARDS) return;
-    for (let i = 0; i < ctx.heldCount; i++) marks[ctx.held[i]] = 1;
+    for (let i = 0; i < ctx.heldCount; i++) marks.add(ctx.held[i]);
   }
 
   /**
@@ -106,9 +104,8 @@ export class AtomicBatch {
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, ctx } = this;
-    const { latched, latchedMark } = this;
-    let count = 0;
-    for (let shard = 0; shard < this.shards; shard++) if (latchedMark[shard] !== 0) latched[count++] = shard;
+    const { latched, latchedSet } = this;
+    const count = latchedSet.writeTo(latched);
     for (let i = 0; i < count; i++) ctx.held[i] = latched[i];
     ctx.heldCount = count;
     const result = executor.acquire(writes, gateBits, attempt);
@@ -127,7 +124,7 @@ export class AtomicBatch {
 
   /** Returns true if the shard is latched, or before `latchCollected` if it is collected. */
   holds(shard: number): boolean {
-    return this.latchedMark[shard] !== 0;
+    return this.latchedSet.has(shard);
   }
 
   /**
@@ -171,7 +168,7 @@ export class AtomicBatch {
       reply.error(ERR.CROSS_REGION);
       return DONE;
     }
-    for (let i = 0; i < ctx.heldCount; i++) if (this.latchedMark[ctx.held[i]] === 0) return NEEDS_LATCHES;
+    for (let i = 0; i < ctx.heldCount; i++) if (!this.latchedSet.has(ctx.held[i])) return NEEDS_LATCHES;
     ctx.beginNextOfBatch(args, db, noTouch);
     // A script has a reply buffer of its own, whose limit is that of the command's budget.
     ctx.reply = reply;
@@ -219,14 +216,14 @@ export class AtomicBatch {
    * clock (rule "time per shard").
    */
   tryLatchMore(shards: Int32Array, count: number): boolean {
-    const { latched, latchedMark } = this;
+    const { latched, latchedSet } = this;
     const before = this.latchedCount;
     for (let i = 0; i < count; i++) {
       const shard = shards[i];
-      if (latchedMark[shard] !== 0) continue;
+      if (latchedSet.has(shard)) continue;
       if (!this.executor.latching.latches[shard].tryAcquire()) return this.releaseFrom(before);
       latched[this.latchedCount++] = shard;
-      latchedMark[shard] = 1;
+      latchedSet.add(shard);
       if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
       if (this.isSettling(shard)) return this.releaseFrom(before);
     }
@@ -250,7 +247,7 @@ export class AtomicBatch {
   private releaseFrom(before: number): false {
     while (this.latchedCount > before) {
       const shard = this.latched[--this.latchedCount];
-      this.latchedMark[shard] = 0;
+      this.latchedSet.delete(shard);
       this.executor.latching.latches[shard].release();
     }
     return false;

@@ -108,6 +108,9 @@ export class StubJournal {
   head(): number {
     return 0;
   }
+  latchedHead(): number {
+    return 0;
+  }
   publishPart(): void {
     this.publish();
   }
