@@ -77,6 +77,8 @@ export class Latch {
   collisions = 0;
   /** The time for which this thread has spun for a holder or for sharers, for statistics. Its reader may reset it. */
   spunMs = 0;
+  /** How often the latch has passed between two other threads while this one spun. Its reader may reset it. */
+  lostRaces = 0;
   readonly me: number;
   private readonly words: Int32Array;
   private readonly index: number;
@@ -338,6 +340,7 @@ export class Latch {
   /** Returns true if this thread shares the latch, or has taken its word. */
   private spinUntil(endMs: number, shares: boolean): boolean {
     const { words, index, me, heartbeats } = this;
+    let lastHolder = words[index] & HOLDER_MASK;
     for (;;) {
       for (let n = 0; n < SPINS_PER_STEP; n++) {
         spinPause();
@@ -348,6 +351,8 @@ export class Latch {
       }
       const holder = Atomics.load(words, index) & HOLDER_MASK;
       if (holder === me) throw new Error(`latch at word ${index}: thread ${me} already holds it`);
+      if (holder !== 0 && lastHolder !== 0 && holder !== lastHolder) this.lostRaces++;
+      lastHolder = holder || lastHolder;
       if (heartbeats !== null && holder !== 0 && !heartbeats.fresh(holder, me)) return false;
       if (performance.now() >= endMs) return false;
     }

@@ -3,6 +3,7 @@
  * rule "wait without latches").
  */
 
+import { HoldWidth } from './hold-width.ts';
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
@@ -33,6 +34,7 @@ export interface CommandLatchDeps {
 export class CommandLatches {
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
+  readonly holdWidth: HoldWidth;
   readonly assertions: LatchAssertions;
   /** A command of the master of this replica waits with this thread's priority. */
   keepsPriority = false;
@@ -50,6 +52,7 @@ export class CommandLatches {
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;
     this.assertions = new LatchAssertions(deps.latches, deps.fail);
+    this.holdWidth = new HoldWidth(deps.latches.length);
     this.wanted = deps.latches.slice();
   }
 
@@ -86,7 +89,10 @@ export class CommandLatches {
   private spin(latch: Latch, shares: boolean): boolean {
     const { counters } = this.ctx;
     counters[COUNTER.latchCollisions]++;
-    if (shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false)) return true;
+    latch.lostRaces = 0;
+    const isAcquired = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false);
+    if (latch.lostRaces > 0) this.holdWidth.decrease();
+    if (isAcquired) return true;
     this.wasBusy = true;
     counters[COUNTER.latchWaits]++;
     latch.countWait();

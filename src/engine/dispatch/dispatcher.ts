@@ -102,7 +102,7 @@ export interface DispatcherDeps {
   /** The stream of changes, whose readers are woken after a batch. */
   stream: Pick<StreamLog, 'wakeFeeders'>;
   /** It changes at run time. */
-  owners: Pick<ShardOwners, 'ofShard' | 'inService'>;
+  owners: Pick<ShardOwners, 'ofShard'>;
 }
 
 /** Checks, routes and runs the commands of one worker's clients, and parks those that cannot run yet. */

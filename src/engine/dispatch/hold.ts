@@ -15,6 +15,7 @@
  * Invariant 3: a shard with blocked clients is written in a hold of its own, because serving them takes more latches.
  */
 
+import { ShardSet } from '../../storage/shard/shard-set.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
@@ -60,8 +61,7 @@ export class Hold {
   /** The latched shards. `ctx.held` contains only the shard of the running command. */
   private readonly shards: Int32Array;
   private shardCount = 0;
-  /** A flag for each shard that `collect` has found. All are 0 between calls. */
-  private readonly isCollected: Uint8Array;
+  private readonly collected = new ShardSet();
   private isShared = false;
   private gateBits = 0;
   /** The result of `beginCall` if the last command ends only after the release, else NO_OPEN_CALL. */
@@ -75,32 +75,26 @@ export class Hold {
     this.calls = calls;
     this.batchedCalls = new BatchedCalls(calls.timing, commandStats, executor.ctx);
     this.shards = new Int32Array(this.ctx.shards);
-    this.isCollected = new Uint8Array(this.ctx.shards);
   }
 
   /**
    * Puts the shards of the commands from index `from` to `end` - 1 into `ctx.held`, in ascending order, as far as one
-   * hold may have them. An exclusive hold has one shard unless `maySpan`. Returns the end index of the hold.
+   * hold may have them. An exclusive hold has at most `maxShards`. Returns the end index of the hold.
    */
-  collect({ args }: PipelineReader, from: number, end: number, isShared: boolean, maySpan: boolean): number {
-    const { ctx, isCollected } = this;
-    const { held } = ctx;
-    let count = 0;
-    for (let i = from; i < end && count < isCollected.length; i++) {
-      const shard = args[i].keyShard;
-      if (isCollected[shard] !== 0) continue;
-      if (count > 0 && !isShared && (!maySpan || this.hasWaiters(held[0]) || this.hasWaiters(shard))) {
-        end = i;
-        break;
-      }
-      isCollected[shard] = 1;
-      let at = count++;
-      for (; at > 0 && held[at - 1] > shard; at--) held[at] = held[at - 1];
-      held[at] = shard;
+  collect({ args }: PipelineReader, from: number, end: number, isShared: boolean, maxShards = this.ctx.shards): number {
+    const { ctx, collected } = this;
+    const first = args[from].keyShard;
+    let shardsLeft = !isShared && this.hasWaiters(first) ? 0 : maxShards - 1;
+    collected.clear();
+    collected.add(first);
+    let next = from + 1;
+    for (; next < end; next++) {
+      const shard = args[next].keyShard;
+      if (!isShared && !collected.has(shard) && (shardsLeft-- === 0 || this.hasWaiters(shard))) break;
+      collected.add(shard);
     }
-    for (let i = 0; i < count; i++) isCollected[held[i]] = 0;
-    ctx.heldCount = count;
-    return end;
+    ctx.heldCount = collected.writeTo(ctx.held);
+    return next;
   }
 
   /** Returns true if clients are blocked on keys of the shard. Without the shard's latch this is only a hint. */

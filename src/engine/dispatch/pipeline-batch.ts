@@ -13,7 +13,7 @@
  *            because other clients could see that.
  */
 
-import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
+import type { HoldWidth } from './hold-width.ts';
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { Placement } from '../api/session/placement.ts';
@@ -26,11 +26,6 @@ import type { PipelineReader } from './pipeline-reader.ts';
 const MAX_BYTES = 1024;
 /** This many reads before a write are worth a hold of their own. */
 const MIN_SHARED_READS = 8;
-/**
- * A pipeline of writes spends nearly half of its time under latches. So this many workers can take turns with all
- * shards. If there are more, a hold that writes has one shard.
- */
-const MAX_WORKERS_IN_TURNS = 2;
 
 /** What the dispatcher adds. */
 export interface PipelineHost {
@@ -48,7 +43,6 @@ export interface PipelineHost {
 
 export interface PipelineBatchDeps extends HoldDeps {
   facts: GateFacts;
-  owners: Pick<ShardOwners, 'inService'>;
   host: PipelineHost;
 }
 
@@ -57,7 +51,7 @@ export class PipelineBatch {
   readonly hold: Hold;
   private readonly ctx: CommandContext;
   private readonly facts: GateFacts;
-  private readonly owners: PipelineBatchDeps['owners'];
+  private readonly width: HoldWidth;
   private readonly host: PipelineHost;
   /** The number of commands that use each shard. All are 0 between calls. */
   private readonly uses: Int32Array;
@@ -66,7 +60,7 @@ export class PipelineBatch {
     this.hold = new Hold(deps);
     this.ctx = deps.executor.ctx;
     this.facts = deps.facts;
-    this.owners = deps.owners;
+    this.width = deps.executor.latching.holdWidth;
     this.host = deps.host;
     this.uses = new Int32Array(this.ctx.shards);
   }
@@ -118,8 +112,7 @@ export class PipelineBatch {
       let reads = first;
       while (reads < qualified && commands[reads]!.readsOnlyKeys) reads++;
       const isShared = mayShare && (reads === qualified || reads - first >= MIN_SHARED_READS);
-      const maySpan = this.owners.inService <= MAX_WORKERS_IN_TURNS;
-      const end = hold.collect(pipeline, first, isShared ? reads : qualified, isShared, maySpan);
+      const end = hold.collect(pipeline, first, isShared ? reads : qualified, isShared, this.width.next());
       if (!hold.begin(session, args[first], isShared, reads < end, bits)) break;
       next = hold.run(session, pipeline, first, end, stopAt);
       hold.end(session, pipeline, first, next);

@@ -228,7 +228,7 @@ export class MasterCommands implements OwingClient {
     let end = from;
     while (end < count && fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES)) end++;
     if (end === from) return from;
-    end = hold.collect(pipeline, from, end, false, true);
+    end = hold.collect(pipeline, from, end, false);
     if (!hold.begin(session, args[from], false, true, bits)) return from;
     let next = from;
     // A blocked client must not be served before the command that serves it is in the stream.

@@ -2,6 +2,8 @@
  * Checks that pipelined commands under one latch behave as if run one by one, and that waiting threads get the latch in
  * between.
  */
+import { HOLDS_PER_INCREASE } from '../../../../src/engine/dispatch/hold-width.ts';
+import { SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
@@ -109,11 +111,31 @@ describe('a hold', () => {
     expect(acquisitions(pipelines, [...zigzag('GET', 7), ...zigzag('INCR', 2)])).toBe('xx');
   });
 
-  test('writes one shard at a time among many workers, whose reads still share all', () => {
+  /** Makes the worker spin for the latch of shard 0 while these threads hold it, one after the other. */
+  function waitBehind({ server }: Pipelines, threads: number[]): void {
+    const { i32 } = server.access.headers[0];
+    const passOn = (): boolean => {
+      i32[SHARD.latch] = threads.shift() ?? 0;
+      return true;
+    };
+    using _clock = vi.spyOn(performance, 'now').mockReturnValue(1);
+    using _spin = vi.spyOn(server.access.heartbeats, 'fresh').mockImplementation(passOn);
+    passOn();
+    expect(server.run('SET', LEFT, '0')).toBe('+OK\r\n');
+  }
+
+  test('stays wide behind one other thread', () => {
     const pipelines = new Pipelines({ shards: 2 });
-    vi.spyOn(pipelines.server.access.owners, 'inService', 'get').mockReturnValue(3);
+    waitBehind(pipelines, [10, 10, 10]);
+    expect(acquisitions(pipelines, zigzag('INCR', 4))).toBe('xx');
+  });
+
+  test('narrows for writes behind a queue of threads, and widens again', () => {
+    const pipelines = new Pipelines({ shards: 2 });
+    waitBehind(pipelines, [10, 11]);
     expect(acquisitions(pipelines, zigzag('INCR', 4))).toBe('x x x x');
     expect(acquisitions(pipelines, zigzag('GET', 4))).toBe('ss');
+    expect(acquisitions(pipelines, zigzag('INCR', HOLDS_PER_INCREASE))).toMatch(/^(x )+xx$/);
   });
 
   test('goes on with latches of its own from a key that has expired', () => {
