@@ -13,6 +13,7 @@ import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts'
 import {
   CLOCK_MASK,
   canEmbed,
+  canHoldExpiry,
   ENCODING_MASK,
   ENCODING_SHIFT,
   expiryOf,
@@ -235,7 +236,7 @@ export class EntryBlocks {
 
   /**
    * Reuses the block of `old` for a string of `length` bytes, which the caller then writes to the v registers. Returns
-   * the old length, or -1 if the string does not fit.
+   * the old length, or -1 if the string or `expiry` does not fit. The caller also sets a new expiry time.
    */
   protected overwrite(old: number, expiry: number, length: number, raw: boolean): number {
     const arena = this.arena;
@@ -246,7 +247,7 @@ export class EntryBlocks {
     const meta = i32[w + WORD_META];
     if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || !canEmbed(meta, length))
       return -1;
-    if (expiry === NO_EXPIRY ? (meta & HAS_EXPIRY) !== 0 : expiry !== KEEP_EXPIRY) return -1;
+    if (expiry >= 0 ? !canHoldExpiry(meta, expiry) : expiry === NO_EXPIRY && (meta & HAS_EXPIRY) !== 0) return -1;
     const at = base + headerBytesOf(meta) + keyBytesOf(i32, base >> 2, meta);
     const oldBytes = valueWordOf(i32, w, meta);
     if (oldBytes !== length && !arena.fits(old, at - base + length)) return -1;

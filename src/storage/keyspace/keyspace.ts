@@ -252,7 +252,7 @@ export class Keyspace extends EntryBlocks {
     if (oldBytes >= 0) {
       if (oldBytes !== length) this.sizes.move(db, TYPE_STRING, sizeClass(oldBytes), sizeClass(length));
       this.fillValue(vBuf, vStart, length);
-      return old;
+      return expiry >= 0 ? this.setExpiry(db, old, expiry) : old;
     }
     if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
     const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, raw);
