@@ -16,7 +16,7 @@
  *              readers load it atomically.
  */
 
-import { LastView } from '../bytes.ts';
+import { copyByView, LastView } from '../bytes.ts';
 import { PAGE_BYTES, PAGES_PER_SEGMENT } from './arena-layout.ts';
 import { createPoolMemory, PagePool, type PoolMemory } from './page-pool.ts';
 import { MAX_POOL_BYTES } from './pool-segments.ts';
@@ -141,7 +141,7 @@ export abstract class ChainAppender {
 
   // The block that is appended to; the position of the next byte is offset + bias.
   protected bytes: Buffer;
-  private view: DataView;
+  protected view: DataView;
   protected offset = 0;
   protected limit = 0;
   private bias = 0;
@@ -265,11 +265,7 @@ export abstract class ChainAppender {
       for (let i = 0; i < length; i++) bytes[at + i] = buf[start + i];
       return;
     }
-    const from = this.sources.of(buf);
-    const to = this.view;
-    const last = length - 8;
-    for (let i = 0; i < last; i += 8) to.setBigInt64(at + i, from.getBigInt64(start + i));
-    to.setBigInt64(at + last, from.getBigInt64(start + last));
+    copyByView(this.view, at, this.sources.of(buf), start, length);
   }
 
   private appendAcross(buf: Buffer, start: number, end: number): void {

@@ -9,6 +9,9 @@ import { writeDecimal } from './decimal.ts';
 
 const CR = 13;
 const LF = 10;
+/** CR and LF as a little-endian 16-bit word. */
+const CRLF = CR | (LF << 8);
+const ZERO = 48;
 const DOLLAR = 36;
 const STAR = 42;
 /** The length of the longest `*<n>\r\n` or `$<n>\r\n`. */
@@ -16,6 +19,7 @@ const MARKER_BYTES = 24;
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 const LINE_END = Buffer.from('\r\n');
+const digits = Buffer.alloc(16);
 
 /** The base of such logs. A subclass puts the records of each operation between `beginRecords` and `endRecords`. */
 export abstract class RecordLog extends ChainAppender {
@@ -76,7 +80,8 @@ export abstract class RecordLog extends ChainAppender {
 
   /** Appends a whole number within ±2^53 as an argument. */
   argNumber(n: number): void {
-    this.argText(String(n));
+    if (n >= 0 && Number.isSafeInteger(n)) this.arg(digits, 0, writeDecimal(digits, 0, n));
+    else this.argText(String(n));
   }
 
   argBig(n: bigint): void {
@@ -90,9 +95,7 @@ export abstract class RecordLog extends ChainAppender {
     this.open = true;
   }
 
-  /** Writes EXEC, if MULTI was written. */
-  transactionClose(): void {
-    if (!this.open) return;
+  private transactionClose(): void {
     this.append(EXEC, 0, EXEC.length);
     this.open = false;
   }
@@ -106,7 +109,21 @@ export abstract class RecordLog extends ChainAppender {
     this.db = db;
   }
 
+  /** Writes `*<n>` or `$<n>` with its line end. */
   private marker(kind: number, n: number): void {
+    const { view, offset } = this;
+    if (n >= 100 || this.limit - offset < MARKER_BYTES) this.longMarker(kind, n);
+    else if (n < 10) {
+      view.setInt32(offset, kind | ((ZERO + n) << 8) | (CRLF << 16), true);
+      this.offset = offset + 4;
+    } else {
+      view.setUint8(offset, kind);
+      view.setInt32(offset + 1, (ZERO + ((n / 10) | 0)) | ((ZERO + (n % 10)) << 8) | (CRLF << 16), true);
+      this.offset = offset + 5;
+    }
+  }
+
+  private longMarker(kind: number, n: number): void {
     if (this.limit - this.offset < MARKER_BYTES) {
       const scratch = this.scratch;
       scratch[0] = kind;
@@ -119,8 +136,7 @@ export abstract class RecordLog extends ChainAppender {
     const bytes = this.bytes;
     let at = this.offset;
     bytes[at++] = kind;
-    if (n < 10) bytes[at++] = 48 + n;
-    else at = writeDecimal(bytes, at, n);
+    at = writeDecimal(bytes, at, n);
     bytes[at] = CR;
     bytes[at + 1] = LF;
     this.offset = at + 2;
@@ -131,8 +147,7 @@ export abstract class RecordLog extends ChainAppender {
       this.append(LINE_END, 0, 2);
       return;
     }
-    this.bytes[this.offset] = CR;
-    this.bytes[this.offset + 1] = LF;
+    this.view.setUint16(this.offset, CRLF, true);
     this.offset += 2;
   }
 }
