@@ -46,7 +46,7 @@ const targets = new LastView();
 
 /** The queue of one MULTI. Get one from `newTransaction`, and give it back with `endTransaction`. */
 export class Transaction {
-  readonly commands: CommandInfo[] = [];
+  commands: CommandInfo[] = [];
   /** The shards that the queued commands use. */
   readonly shards = new ShardSet();
   /** A command was refused, so EXEC fails (EXECABORT). */
@@ -166,9 +166,10 @@ export class Transaction {
   }
 
   clear(): void {
-    this.commands.length = 0;
+    // Setting the length of an array calls into the runtime, which costs more than a new array.
+    this.commands = [];
     this.shards.clear();
-    this.chunks.length = 1;
+    if (this.chunks.length > 1) this.chunks.length = 1;
     if (this.words.length > KEPT_WORDS) this.words = new Int32Array(FIRST_WORDS);
     this.used = this.wordsUsed = this.bytes = this.reservedBytes = this.flagBits = 0;
     this.aborted = this.runsScripts = false;

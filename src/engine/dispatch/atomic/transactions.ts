@@ -126,9 +126,9 @@ export class Transactions {
   /** The command that EXEC runs. */
   private readonly args = new Args();
   /** The gaps in the reply of the running EXEC. */
-  private readonly gaps: Gap[] = [];
+  private gaps: Gap[] = [];
   /** Commands of the running EXEC whose replies acknowledge a change. */
-  private readonly changed: number[] = [];
+  private changed: number[] = [];
 
   constructor(parts: {
     server: ServerContext;
@@ -200,7 +200,7 @@ export class Transactions {
       atomicBatch.abandon();
     } else {
       modes?.finish(reply, mark, this.gaps.length === 0);
-      if (!atomicBatch.end(reply, exec, mark)) this.changed.length = 0;
+      if (!atomicBatch.end(reply, exec, mark)) this.changed = [];
       session.applyDeferredSettings();
       // The connection of a cut reply is closed, and does not wait for the missing parts.
       if (this.gaps.length > 0 && !reply.isCut) this.detachReply(session, mark);
@@ -225,7 +225,8 @@ export class Transactions {
     const { commands } = transaction;
     const parked = session.parked;
     let at = 0;
-    this.gaps.length = this.changed.length = 0;
+    this.gaps = [];
+    this.changed = [];
     session.isExecuting = true;
     session.executionMicros = 0;
     executor.ctx.isBatch = commands.length > 1 || session.hasMode;
@@ -298,6 +299,6 @@ export class Transactions {
     const pieces = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
     reply.rewind(mark);
     const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
-    session.spliced = new ReplyWithGaps(executor, pieces, gaps, shards, changed.slice());
+    session.spliced = new ReplyWithGaps(executor, pieces, gaps, shards, changed);
   }
 }
