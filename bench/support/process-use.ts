@@ -20,3 +20,8 @@ export function peakResidentMb(pid: number): number {
 function statusMb(pid: number, field: string): number {
   return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(readFileSync(`/proc/${pid}/status`, 'latin1'))![1]) / 1024;
 }
+
+/** Returns the number of write system calls so far, to files and sockets. Writes through io_uring are not counted. */
+export function writeCalls(pid: number): number {
+  return Number(/^syscw: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))![1]);
+}

@@ -29,3 +29,14 @@ export function tableHead(names: readonly string[]): string {
 export function print(...lines: string[]): void {
   console.log(lines.join('\n'));
 }
+
+/** Parses the value of an option. Throws unless the value is a number above 0. */
+export function positiveNumber(option: string, text: string): number {
+  if (!(Number(text) > 0)) throw new Error(`--${option} takes a number above 0, not "${text}"`);
+  return Number(text);
+}
+
+/** Formats a figure for a table. A figure that a server does not have, undefined or NaN, becomes a dash. */
+export function fixed(value: number | undefined, digits = 2): string {
+  return value === undefined || Number.isNaN(value) ? '–' : value.toFixed(digits);
+}
