@@ -9,6 +9,8 @@ const INSTALL = 'node test/support/own-packages.ts bench';
 
 /** These write a page of bench/results, or the tables of a guide. */
 const WRITING: NamedRuns = {
+  applications: ['ioredis and BullMQ: CPU, rate and p99', 'node bench/server/applications/applications.ts'],
+  sweep: ['the CPU time of every data command, worst first', 'node bench/server/sweep/sweep.ts'],
   speed: ['CPU per command, throughput and BullMQ', `${INSTALL} && node bench/server/speed/speed.ts`],
   cores: ['what all cores gain over one worker and over the peers', `${INSTALL} && node bench/server/cores/cores.ts`],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],

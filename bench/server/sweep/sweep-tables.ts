@@ -1,0 +1,60 @@
+/** Formats the results of the sweep. The first server is the peer to which the ratios refer. */
+import { sumOf } from '../../../src/tools/tune/workload.ts';
+import type { ServerSpec } from '../../support/lineup.ts';
+import { type Costs, ratioCell } from '../../support/operation-costs.ts';
+import { fixed, tableHead, tableLine } from '../../support/run-options.ts';
+
+export interface SweepRow {
+  readonly template: string;
+  /** The costs by server. They are undefined for a peer that lacks a command of the load. */
+  readonly costs: readonly (Costs | undefined)[];
+}
+
+const CLIFF_RATIO = 2;
+
+function geometricMean(values: readonly number[]): number {
+  return Math.exp(sumOf(values.map(Math.log)) / values.length);
+}
+
+/** Returns the table line of one load. */
+export function loadLine(specs: readonly ServerSpec[], { template, costs }: SweepRow): string {
+  const ratios = costs.slice(1).map((own) => (own === undefined ? '–' : ratioCell(own)));
+  const skeins = costs.filter((_, i) => specs[i].command.kind === 'skein');
+  const writes = skeins.map((own) => fixed(own?.writesPerOperation)).join(', ');
+  const holds = skeins.map((own) => fixed(own?.holdsPerCommand)).join(', ');
+  return tableLine([...ratios, fixed(costs[0]?.cpuMicros, 1), writes, holds, `\`${template}\``]);
+}
+
+/** Returns the table of all loads, sorted by the highest ratio of this tree, which is the first Skein in `specs`. */
+export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
+  const tree = specs.find(({ command }) => command.kind === 'skein')?.command;
+  const worst = ({ costs }: SweepRow): number =>
+    Math.max(...costs.map((own, i) => (specs[i].command === tree ? (own?.cpuRatio ?? 0) : 0)));
+  const [base, ...others] = specs.map(({ name }) => name);
+  return [
+    tableHead([...others, `${base}, µs`, 'write calls per operation', 'latch holds per command', 'operation']),
+    ...rows.toSorted((a, b) => worst(b) - worst(a)).map((row) => loadLine(specs, row)),
+  ];
+}
+
+/** Returns a table with the means of each server. Each Skein is also compared with its build on the fewest shards. */
+export function meanTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
+  const ratiosOf = (spec: ServerSpec) => rows.flatMap(({ costs }) => costs[specs.indexOf(spec)]?.cpuRatio ?? []);
+  const shardsOf = (spec: ServerSpec): number => Number(spec.skeinOptions?.['shards'] ?? Number.POSITIVE_INFINITY);
+  const fewest = Math.min(...specs.map(shardsOf));
+  const lines = specs.slice(1).map((spec) => {
+    const ratios = ratiosOf(spec);
+    const mean = geometricMean(ratios);
+    const base = specs.find((other) => other.command === spec.command && shardsOf(other) === fewest);
+    return tableLine([
+      spec.name,
+      ratios.length,
+      fixed(mean),
+      fixed(base && mean / geometricMean(ratiosOf(base))),
+      ratios.filter((ratio) => ratio > CLIFF_RATIO).length,
+      fixed(ratios.toSorted((a, b) => b - a)[0]),
+    ]);
+  });
+  const means = [`geometric mean, CPU × ${specs[0].name}`, `× \`shards ${fewest}\``];
+  return [tableHead(['', 'loads', ...means, `loads above ${CLIFF_RATIO}`, 'worst']), ...lines];
+}
