@@ -38,10 +38,14 @@ const MAX_WINDOWS = 4;
  * Repeats `run`, which returns a CPU time, until the median of the last `window` runs has stopped falling. That takes
  * two to MAX_WINDOWS windows. Returns the first CPU time, too.
  */
-export async function warmUp(run: () => Promise<number>, window: number): Promise<{ first: number; isSteady: boolean }> {
+export async function warmUp(
+  run: () => Promise<number>,
+  window: number,
+): Promise<{ first: number; isSteady: boolean }> {
   const times: number[] = [];
   const isSteady = (): boolean =>
-    times.length >= 2 * window && median(times.slice(-window)) >= STEADY_SHARE * median(times.slice(-2 * window, -window));
+    times.length >= 2 * window &&
+    median(times.slice(-window)) >= STEADY_SHARE * median(times.slice(-2 * window, -window));
   while (!isSteady() && times.length < MAX_WINDOWS * window) times.push(await run());
   return { first: times[0], isSteady: isSteady() };
 }

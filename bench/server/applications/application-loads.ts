@@ -133,7 +133,12 @@ const MULTI: ApplicationLoad = {
   ...ioredis(async (client, randomId) => {
     const id = randomId();
     const counter = `c:${id % 1024}`;
-    const replies = await client.multi().hset(`u:${id}`, 'a', VALUE).zadd('recent', Date.now(), id).incr(counter).exec();
+    const replies = await client
+      .multi()
+      .hset(`u:${id}`, 'a', VALUE)
+      .zadd('recent', Date.now(), id)
+      .incr(counter)
+      .exec();
     for (const [error] of replies!) if (error !== null) throw error;
   }),
 };
@@ -151,8 +156,17 @@ export const APPLICATION_LOADS: readonly ApplicationLoad[] = [
   MSET,
   MULTI,
   JOB,
-  { ...JOB, title: 'a BullMQ job, four queues with hash tags', ...bullmq('{mails}', '{letters}', '{cards}', '{parcels}') },
+  {
+    ...JOB,
+    title: 'a BullMQ job, four queues with hash tags',
+    ...bullmq('{mails}', '{letters}', '{cards}', '{parcels}'),
+  },
   ...[SET, MULTI, JOB].map(
-    (load): ApplicationLoad => ({ ...load, title: `${load.title}, appendfsync always`, appendfsync: 'always', goal: 1.5 }),
+    (load): ApplicationLoad => ({
+      ...load,
+      title: `${load.title}, appendfsync always`,
+      appendfsync: 'always',
+      goal: 1.5,
+    }),
   ),
 ];

@@ -9,7 +9,14 @@
 import { parseArgs } from 'node:util';
 import { askInfo, withLink } from '../../../src/tools/tune/server-questions.ts';
 import type { ServerProcess } from '../../../test/support/server-process.ts';
-import { chooseServers, LINEUP_OPTIONS, type RunningServer, SETTINGS_NOTE, SHARD_COUNTS, withServers } from '../../support/lineup.ts';
+import {
+  chooseServers,
+  LINEUP_OPTIONS,
+  type RunningServer,
+  SETTINGS_NOTE,
+  SHARD_COUNTS,
+  withServers,
+} from '../../support/lineup.ts';
 import { COSTS_NOTES, type Costs, type LoadRun, measureCosts, ratioCell } from '../../support/operation-costs.ts';
 import { percentile } from '../../support/reply-times.ts';
 import { ResultPage } from '../../support/result-page.ts';

@@ -10,7 +10,9 @@ import { CONSTANTS, keyNumber, seededRandom } from './sweep-data.ts';
 
 /** Returns the arguments of each command of a template, with the placeholders still in them. */
 export function parseTemplate(template: string): string[][] {
-  return template.split(' ; ').map((command) => [...command.matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word));
+  return template
+    .split(' ; ')
+    .map((command) => [...command.matchAll(/"([^"]*)"|\S+/g)].map(([word, quoted]) => quoted ?? word));
 }
 
 /**

@@ -24,7 +24,13 @@ export const CONSTANTS: ReadonlyMap<string, string> = new Map([
   ['$script', SCRIPT],
   ['$sha', createHash('sha1').update(SCRIPT).digest('hex')],
   // The DUMP of a hash with three fields, in RDB version 10, which all servers accept.
-  ['$dump', Buffer.from('102424000000060082663103836f6e6504826632038374776f048266330385746872656506ff0a003cabc05aeda32019', 'hex').toString('latin1')],
+  [
+    '$dump',
+    Buffer.from(
+      '102424000000060082663103836f6e6504826632038374776f048266330385746872656506ff0a003cabc05aeda32019',
+      'hex',
+    ).toString('latin1'),
+  ],
 ]);
 
 /** Formats the number in the name of a key: eight digits. */

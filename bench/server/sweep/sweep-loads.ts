@@ -222,16 +222,8 @@ export const SUBSETS: Readonly<Record<string, readonly string[]>> = {
     'XINFO GROUPS pending:#',
     'XINFO CONSUMERS pending:# group',
   ],
-  bitmaps: [
-    'GETBIT b:# 1',
-    'SETBIT b:@ 800 1 ; SETBIT b:@ 800 0',
-    'BITPOS b:# 1 100',
-    'BITFIELD_RO b:# GET u8 32',
-  ],
-  hyperloglogs: [
-    'PFADD new:@ # # # # # ; PFCOUNT new:@ ; DEL new:@',
-    'PFCOUNT dense1',
-  ],
+  bitmaps: ['GETBIT b:# 1', 'SETBIT b:@ 800 1 ; SETBIT b:@ 800 0', 'BITPOS b:# 1 100', 'BITFIELD_RO b:# GET u8 32'],
+  hyperloglogs: ['PFADD new:@ # # # # # ; PFCOUNT new:@ ; DEL new:@', 'PFCOUNT dense1'],
   geo: [
     'GEOADD geo 10.25 50.25 new@ ; ZREM geo new@',
     'GEODIST geo 7 8 km',
@@ -270,12 +262,14 @@ export const SUBSETS: Readonly<Record<string, readonly string[]>> = {
 
 /** The data commands without a load, by reason. A name includes its subcommands, and `*` ends a prefix. */
 export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
-  'Redis 8.8 does not have them': ['delifeq', 'lmovem', 'blmovem', 'sunioncard', 'sdiffcard'],
+  'Redis 8.8 does not have them': ['delifeq', 'lmovem', 'blmovem', 'sunioncard', 'sdiffcard', 'object|version', 'client|snapshot'],
   'Redis needs modules for them, which the installed build lacks': ['json.*', 'ft.*', 'bf.*'],
   'Skein updates the graph in the background, so a short run would miss a part of their cost': ['vadd', 'vrem'],
   'They remove or replace the data of all other loads': ['flushall', 'flushdb', 'swapdb'],
-  'They need a second server or a cluster': ['migrate', 'restore-asking'],
+  'They need a second server or a cluster': ['migrate', 'restore-asking', 'cluster', 'clusterscan'],
   'Only a master or a journal sends them': ['trimslots', 'xidmprecord'],
+  'They need subscribers; `speed` measures Pub/Sub': ['spublish', 'ssubscribe', 'sunsubscribe'],
+  'It manages code and uses no keys; `speed` measures FUNCTION LOAD': ['function'],
   'They are for debugging': ['debug', 'pfdebug'],
   'It needs an LFU policy, which is not the default': ['object|freq'],
 };

@@ -9,8 +9,8 @@ import { decodeReply, type Reply, ReplyError } from '../../../support/reply-read
 import { InProcess } from '../../commands/in-process.ts';
 
 const TEMPLATES = Object.values(SUBSETS).flat();
-const KEYS = 2;
-const OPERATIONS = 4 * KEYS;
+const KEYS = 3;
+const OPERATIONS = 2 * KEYS;
 const BY_NAME = new Map(COMMANDS.byId.map((command) => [command.fullName, command]));
 const SIZE_COMMANDS: Readonly<Record<string, string>> = {
   hash: 'HLEN',
