@@ -13,7 +13,7 @@ import { bundleLibrary } from '../../build/cached-build.ts';
 import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
 import { pauseFor } from '../../test/support/wait-until.ts';
-import { peers, skeinsOn, type Titled } from '../support/peers.ts';
+import { defaultStart, publishedServers, type ServerSpec } from '../support/lineup.ts';
 import { cpuMs } from '../support/process-use.ts';
 import { ResultPage } from '../support/result-page.ts';
 import { tableHead, tableLine } from '../support/run-options.ts';
@@ -42,20 +42,20 @@ function addRow(title: string, figures: readonly number[], digits = 0): void {
   page.add(tableLine([title, ...figures.map((figure) => figure.toFixed(digits))]));
 }
 
-function start([, command]: Titled): Promise<ServerProcess> {
-  return ServerProcess.start({ command, options: { appendonly: 'yes' }, startsOver: true });
+function start(spec: ServerSpec): Promise<ServerProcess> {
+  return ServerProcess.start(defaultStart(spec));
 }
 
-async function startOnce(titled: Titled): Promise<{ readyMs: number; cpuMs: number; committedMb: number }> {
-  const server = await start(titled);
+async function startOnce(spec: ServerSpec): Promise<{ readyMs: number; cpuMs: number; committedMb: number }> {
+  const server = await start(spec);
   const [, committedKb] = /VmData:\s+(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))!;
   const stats = { readyMs: server.readyMs, cpuMs: cpuMs(server.pid), committedMb: Number(committedKb) / 1024 };
   await server.stop();
   return stats;
 }
 
-async function idlePercent(titled: Titled): Promise<number> {
-  const server = await start(titled);
+async function idlePercent(spec: ServerSpec): Promise<number> {
+  const server = await start(spec);
   await pauseFor(SETTLE_MS);
   const before = cpuMs(server.pid);
   await pauseFor(IDLE_MS);
@@ -65,9 +65,10 @@ async function idlePercent(titled: Titled): Promise<number> {
 }
 
 async function addProgram(): Promise<void> {
-  const all = [...peers(), ...(await skeinsOn())];
+  const { peers, skeins } = await publishedServers();
+  const all = [...peers, ...skeins];
   const about = `An empty directory, \`appendonly yes\`. Medians of ${starts} starts, after one that does not count.`;
-  page.add('', '## The program', '', about, '', tableHead(['', ...all.map(([title]) => title)]));
+  page.add('', '## The program', '', about, '', tableHead(['', ...all.map(({ name }) => name)]));
   const results = (await inTurns(all, 1 + starts, startOnce)).map((runs) => mediansOf(runs.slice(1)));
   for (const [title, name] of [
     ['ready after, ms', 'readyMs'],

@@ -5,7 +5,7 @@ const WIDTH = 760;
 const TOP = 60;
 const BOTTOM = 44;
 /** The colors are readable on a light page and on a dark one. The two peers come first, in grey. */
-const COLORS = ['#6e7781', '#afb8c1', '#218bff', '#80ccff'];
+const COLORS = ['#6e7781', '#afb8c1', '#218bff', '#80ccff', '#a475f9', '#d8b9ff'];
 const TEXT = { color: '#768390' };
 const PEERS = 2;
 
@@ -23,7 +23,7 @@ function draw(title: string, footnote: string, height: number, option: EChartsCo
       { text: title, left: 'center', top: 0, textStyle: { ...TEXT, fontSize: 14 } },
       { text: footnote, left: 'center', bottom: 0, textStyle: { ...TEXT, fontSize: 11, fontWeight: 'normal' } },
     ],
-    legend: { top: 26, itemGap: 30, textStyle: TEXT },
+    legend: { top: 26, itemGap: 12, textStyle: TEXT },
     ...option,
   });
   const svg = chart.renderToSVGString();
@@ -81,16 +81,25 @@ function drawBars(
 
 /** Draws a line for each entry of `megabytes`, which has a value for each second. */
 export function sizeChart(title: string, megabytes: ReadonlyMap<string, number[]>, footnote: string): string {
+  const lines = [...megabytes].map(([name, values]): Line => [name, values.map((value, second) => [second, value])]);
+  return lineChart(title, lines, '{value} s', footnote);
+}
+
+/** The name of a line, and its points. */
+export type Line = [name: string, points: [x: number, y: number][]];
+
+/** Draws lines over whole numbers. `xLabel` is the text of a label on the x axis, with `{value}` for the number. */
+export function lineChart(title: string, lines: readonly Line[], xLabel: string, footnote: string): string {
   return draw(title, footnote, 360, {
     grid: { left: 50, right: 30, top: TOP, bottom: BOTTOM + 10 },
-    xAxis: { max: 'dataMax', axisLabel: { ...TEXT, formatter: '{value} s' }, splitLine: { show: false } },
+    xAxis: {
+      min: 'dataMin',
+      max: 'dataMax',
+      minInterval: 1,
+      axisLabel: { ...TEXT, formatter: xLabel },
+      splitLine: { show: false },
+    },
     yAxis: { axisLabel: TEXT, splitLine: { lineStyle: { ...TEXT, opacity: 0.3 } } },
-    series: [...megabytes].map(([name, values]) => ({
-      name,
-      type: 'line',
-      silent: true,
-      symbol: 'none',
-      data: values.map((value, second) => [second, value]),
-    })),
+    series: lines.map(([name, data]) => ({ name, type: 'line', silent: true, symbol: 'none', data })),
   });
 }

@@ -3,7 +3,7 @@ import type { ServerCommand } from '../../test/support/server-command.ts';
 import { type Options, ServerGroup, type StartOptions } from '../../test/support/server-process.ts';
 import type { Contender } from './compare-servers.ts';
 import { serverOfTree, unpackCommit } from './earlier-commit.ts';
-import { peers } from './peers.ts';
+import { peers, skeinsOn } from './peers.ts';
 import { bundledSkein, positiveNumber, settingsOf } from './run-options.ts';
 
 /** A server that has not been started yet. */
@@ -17,7 +17,7 @@ export interface ServerSpec {
  * Skein's default durability, for all servers. Automatic snapshots and rewrites are off: they would run during the turn
  * of another server, and the peers run them in child processes, whose CPU time is not counted.
  */
-export const DURABILITY: Options = {
+const DURABILITY: Options = {
   appendonly: 'yes',
   appendfsync: 'everysec',
   save: '',
@@ -27,6 +27,9 @@ export const DURABILITY: Options = {
 /** Describes DURABILITY on a result page. */
 export const SETTINGS_NOTE =
   'All servers have their default settings and `appendonly yes`, without automatic snapshots and rewrites.';
+
+/** A start may load a long journal, on a slow machine. */
+const START_TIMEOUT_MS = 900_000;
 
 /** The shard counts that published results compare. */
 export const SHARD_COUNTS = [2, 16];
@@ -49,7 +52,7 @@ interface LineupValues {
 }
 
 /** Returns the peers in a list such as "redis,valkey". Throws for an unknown name. */
-export function peerSpecs(names: string = LINEUP_OPTIONS.peers.default): ServerSpec[] {
+function peerSpecs(names: string): ServerSpec[] {
   return names.split(',').map((wanted) => {
     const peer = peers().find(([title]) => title.toLowerCase().startsWith(`${wanted} `));
     if (peer === undefined) throw new Error(`--peers takes redis, valkey or both, not "${wanted}"`);
@@ -58,12 +61,22 @@ export function peerSpecs(names: string = LINEUP_OPTIONS.peers.default): ServerS
 }
 
 /** Returns one variant of a Skein server for each shard count. */
-export function withShards(spec: ServerSpec, counts: readonly number[] = SHARD_COUNTS): ServerSpec[] {
+function withShards(spec: ServerSpec, counts: readonly number[] = SHARD_COUNTS): ServerSpec[] {
   return counts.map((shards) => ({
     name: `${spec.name}, ${shards} ${shards === 1 ? 'shard' : 'shards'}`,
     command: spec.command,
     skeinOptions: { ...spec.skeinOptions, shards },
   }));
+}
+
+/** Returns both peers, Skein with each of SHARD_COUNTS, and Skein with the fewest shards on each other Node.js. */
+export async function publishedServers(otherNodes: readonly string[] = []) {
+  const [own, ...others] = (await skeinsOn(otherNodes)).map(([name, command]) => ({ name, command }));
+  const onOthers = others.flatMap((spec) => withShards(spec, SHARD_COUNTS.slice(0, 1)));
+  return {
+    peers: peerSpecs(LINEUP_OPTIONS.peers.default),
+    skeins: [...withShards({ ...own, name: 'Skein' }), ...onOthers],
+  };
 }
 
 /** Builds the bundles. Returns the peers, then this tree with each shard count, then each commit likewise. */
@@ -79,7 +92,8 @@ export async function chooseServers(values: LineupValues, defaultShards = SHARD_
 
 /** Returns how to start a server with its defaults, DURABILITY, and `options`, which take precedence. */
 export function defaultStart({ command, skeinOptions }: Omit<ServerSpec, 'name'>, options: Options = {}): StartOptions {
-  return { command, skeinOptions, options: { ...DURABILITY, ...options }, hasDefaults: true, startsOver: true };
+  const settings = { skeinOptions, options: { ...DURABILITY, ...options }, hasDefaults: true };
+  return { command, ...settings, startsOver: true, readyWithinMs: START_TIMEOUT_MS };
 }
 
 export type RunningServer = ServerSpec & Contender;

@@ -7,7 +7,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism, cpus, release, type } from 'node:os';
 import { join } from 'node:path';
 import { PROJECT_DIRECTORY } from '../../test/support/server-command.ts';
-import { peers } from './peers.ts';
 import { print } from './run-options.ts';
 
 /** Returns the commit of the code, or null if it has none. Documents do not count, because benchmarks change them. */
@@ -17,12 +16,15 @@ function cleanCommit(): string | null {
   return isClean ? git('rev-parse', '--short=8', 'HEAD').stdout.trim() : null;
 }
 
+/** If this environment variable names a directory, every run writes its page there, and not into the repository. */
+export const OUTPUT_VARIABLE = 'SKEIN_BENCH_OUTPUT';
+
 const COMMIT = cleanCommit();
 const WRITES = COMMIT !== null && process.argv.length <= 2;
 
 /** Returns the line that says what was measured, when and where. test/tidy/result-pages.test.ts knows its form. */
 export function conditions(): string {
-  const code = COMMIT === null ? 'Code that is not committed, so nothing is written' : `Commit ${COMMIT}`;
+  const code = COMMIT === null ? 'Code that is not committed, so nothing is published' : `Commit ${COMMIT}`;
   const day = new Date().toISOString().slice(0, 10);
   const machine = `${availableParallelism()} cores (${cpus()[0].model}, ${type()} ${release().split('.', 2).join('.')})`;
   return `${code}, ${day}. Node.js ${process.versions.node} on ${machine}, which servers and load share.`;
@@ -38,11 +40,11 @@ export class ResultPage {
   private readonly files = new Map<string, string>();
   private text = '';
 
-  /** `name` is that of the file, and of the benchmark in `npm run bench`. Throws if a peer is not installed. */
+  /** `name` is that of the file, and of the benchmark in `npm run bench`. */
   constructor(name: string, title: string) {
     this.name = name;
-    const beside = peers().map(([peer]) => peer);
-    this.add(`# ${title}`, '', conditions(), `Beside ${beside.join(' and ')}, by \`npm run bench -- ${name}\`.`);
+    const options = process.argv.slice(2).map((word) => (/^[\w.,=/-]+$/.test(word) ? word : `'${word}'`));
+    this.add(`# ${title}`, '', conditions(), `Measured by \`npm run bench -- ${[name, ...options].join(' ')}\`.`);
   }
 
   add(...lines: string[]): void {
@@ -56,7 +58,11 @@ export class ResultPage {
   }
 
   save(): void {
-    for (const [file, text] of this.files.set(`${this.name}.md`, this.text)) keep(`bench/results/${file}`, text);
+    const directory = process.env[OUTPUT_VARIABLE];
+    for (const [file, text] of this.files.set(`${this.name}.md`, this.text)) {
+      if (directory === undefined) keep(`bench/results/${file}`, text);
+      else writeFileSync(join(directory, file), text);
+    }
   }
 }
 

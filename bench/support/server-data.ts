@@ -1,16 +1,15 @@
 /** Prepares a server for a measurement. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { askInfo, ask, withLink } from '../../src/tools/tune/server-questions.ts';
+import { ask, askInfo, withLink } from '../../src/tools/tune/server-questions.ts';
 import { ReplyError } from '../../test/support/reply-reader.ts';
 import type { Command } from '../../test/support/resp-client.ts';
 import type { ServerProcess } from '../../test/support/server-process.ts';
 
-const PIPELINE = 1000;
 const MAX_JOURNAL_GROWTH_BYTES = 512 << 20;
 const POLL_MS = 50;
 
 /** Sends the commands in pipelines on one connection. Throws if a reply is an error. */
-export async function sendAll(server: ServerProcess, commands: Iterable<Command>): Promise<void> {
+export async function sendAll(server: ServerProcess, commands: Iterable<Command>, pipeline = 1000): Promise<void> {
   const client = await server.connect();
   const batch: Command[] = [];
   const flush = async (): Promise<void> => {
@@ -18,7 +17,7 @@ export async function sendAll(server: ServerProcess, commands: Iterable<Command>
     if (error !== undefined) throw new Error(`the server answered: ${error.message}`);
   };
   try {
-    for (const command of commands) if (batch.push(command) === PIPELINE) await flush();
+    for (const command of commands) if (batch.push(command) === pipeline) await flush();
     await flush();
   } finally {
     client.close();

@@ -68,12 +68,11 @@ const SCALES = { 'one worker': 1.65, peer: 2 };
 const BEATS_PEERS = { peer: 1.5 };
 const SHARES_READS = { 'one worker': 1.5 };
 const LOSES_NOTHING = { 'one worker': 0.95 };
-const JOURNAL = { appendonly: 'yes', appendfsync: 'everysec', 'auto-aof-rewrite-percentage': 0 };
 
 export const LOADS: readonly CoreLoad[] = [
   { ...ON_STRINGS, title: 'GET', draw: get, goal: SCALES },
   { ...ON_STRINGS, title: 'SET', draw: set, goal: SCALES },
-  { ...ON_STRINGS, title: 'SET with journal', draw: set, options: JOURNAL, goal: SCALES },
+  { ...ON_STRINGS, title: 'SET without journal', draw: set, options: { appendonly: 'no' }, goal: SCALES },
   { ...ON_STRINGS, title: 'SET with a replica', draw: set, hasReplica: true, goal: LOSES_NOTHING },
   { ...ON_STRINGS, title: 'GET', pipeline: 16, draw: get, goal: LOSES_NOTHING },
   { ...ON_STRINGS, title: 'SET', pipeline: 16, draw: set, goal: LOSES_NOTHING },

@@ -6,8 +6,9 @@
  *     [--also 'shards=16 connection-routing=even'] [--commit <commit>]
  *
  * `--only` and `--servers` are regular expressions for titles. `--also` adds Skein with these settings, and `--commit`
- * that of another commit. Both may be repeated.
+ * that of another commit. Both may be repeated. `--only curve` measures only the curve over the number of cores.
  */
+
 import { availableParallelism } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -16,11 +17,14 @@ import { inTurns, median, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { infoFields } from '../../../src/tools/tune/server-questions.ts';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
-import { rateChart } from '../../support/charts.ts';
+import { coreCounts, onCores } from '../../support/affinity.ts';
+import { type Line, lineChart, rateChart } from '../../support/charts.ts';
 import { serverOfTree, unpackCommit } from '../../support/earlier-commit.ts';
+import { defaultStart, SETTINGS_NOTE, SHARD_COUNTS } from '../../support/lineup.ts';
 import { peers } from '../../support/peers.ts';
 import { conditions, ResultPage } from '../../support/result-page.ts';
 import { bundledSkein, settingsOf, tableHead, tableLine } from '../../support/run-options.ts';
+import { compactJournal, sendAll } from '../../support/server-data.ts';
 import { type CoreLoad, LOADS, prepare, type Rival, taggedLoad } from './core-loads.ts';
 
 const CORES = availableParallelism();
@@ -32,12 +36,15 @@ const PEER_SETTLING_MS = 100;
 /** V8 compiles the code of each worker during this time. */
 const WARM_MS = 5000;
 const RIVALS: readonly Rival[] = ['one worker', 'peer', 'processes'];
-const DATA_PIPELINE = 2000;
+/** The loads that get a curve over the number of cores. */
+const CURVES = ['GET -P 128', 'SET -P 128', 'MSET of 5 -P 16'];
+/** A round of a curve is long on a large machine. Workers that ended meanwhile would lose their compiled code. */
+const KEEP_WORKERS = { 'worker-idle-time': 3600 };
 /** The loads of the chart, with their labels. */
 const CHARTED: Readonly<Record<string, string>> = {
   'GET -P 128': 'GET',
   'SET -P 128': 'SET',
-  'SET with journal -P 128': 'SET with journal',
+  'SET without journal -P 128': 'SET without journal',
   'MGET of 10 -P 16': 'MGET of 10',
   'MSET of 5 -P 16': 'MSET of 5',
   'a rate limiter by EVAL -P 16': 'a rate limiter by EVAL',
@@ -78,6 +85,9 @@ async function chooseContenders(): Promise<Contender[]> {
     { title: 'Skein, one worker', kind: 'one worker', command, skeinOptions },
     { title: `Skein, ${CORES} processes`, kind: 'processes', command, skeinOptions },
     { title: 'Skein, default', kind: 'judged', command },
+    ...SHARD_COUNTS.filter((shards) => shards !== CORES).map(
+      (shards): Contender => ({ title: `Skein, ${shards} shards`, kind: 'judged', command, skeinOptions: { shards } }),
+    ),
   ];
   return [
     ...usual.filter(({ title }) => new RegExp(values.servers).test(title)),
@@ -90,15 +100,12 @@ async function chooseContenders(): Promise<Contender[]> {
 
 /** Starts one process of a contender, with the data of the load, and with its replica if the load has one. */
 async function startProcess(group: ServerGroup, contender: Contender, load: CoreLoad): Promise<ServerProcess> {
-  const { command, skeinOptions } = contender;
   // A master that has dropped its replica would look fast.
   const options = { ...contender.options, ...load.options, 'client-output-buffer-limit': ['replica', 0, 0, 0] };
-  const server = await group.start({ command, options, skeinOptions, startsOver: true });
-  const client = await server.connect();
-  const data = [...load.data(clients)];
-  for (let at = 0; at < data.length; at += DATA_PIPELINE) await client.pipeline(data.slice(at, at + DATA_PIPELINE));
-  client.close();
-  if (load.hasReplica) await group.start({ command, options: { replicaof: ['127.0.0.1', server.port] } });
+  const server = await group.start(defaultStart(contender, options));
+  await sendAll(server, load.data(clients));
+  if (load.hasReplica)
+    await group.start(defaultStart({ command: contender.command }, { replicaof: ['127.0.0.1', server.port] }));
   return server;
 }
 
@@ -127,6 +134,7 @@ async function measure(generator: LoadGenerator, contenders: readonly Contender[
         if (isPeer) servers[0].signal('SIGCONT');
         const result = await generator.measure(targets, requests, settlingMs + ms, settlingMs);
         if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
+        await Promise.all(servers.map(compactJournal));
         // The threads of `io-threads` can go on spinning after a load, and would take a core from the next server.
         if (isPeer) servers[0].signal('SIGSTOP');
         return result;
@@ -154,6 +162,10 @@ function goalText(min: number, ratio: string, rival = 'default'): string {
   return `≥ ${min} × ${rival}${Number(ratio) < min ? ': **missed**' : ''}`;
 }
 
+function titleOf({ title, pipeline }: CoreLoad): string {
+  return `${title} -P ${pipeline}`;
+}
+
 function cellOf(runs: readonly Run[]): string {
   const { perSecond, p99Ms, cpuMicros } = mediansOf(runs);
   return `${(perSecond / 1000).toFixed(0)}, ${p99Ms.toFixed(1)}, ${((perSecond * cpuMicros) / 1e6).toFixed(1)}`;
@@ -170,7 +182,37 @@ async function ringRow(generator: LoadGenerator, load: CoreLoad): Promise<string
   const usual: Contender = { title: '', kind: 'judged', command: await bundledSkein() };
   const [own, ring] = await measure(generator, [usual, { ...usual, skeinOptions: { 'cross-shard': 'ring' } }], load);
   const ratio = median(ring.map((run, round) => run.perSecond / own[round].perSecond)).toFixed(2);
-  return tableLine([`${load.title} -P ${load.pipeline}`, cellOf(own), cellOf(ring), ratio]);
+  return tableLine([titleOf(load), cellOf(own), cellOf(ring), ratio]);
+}
+
+/** Adds a table and a chart of one load on servers that are restricted to 1, 2, 4, … cores. */
+async function addCurve(page: ResultPage, generator: LoadGenerator, load: CoreLoad): Promise<void> {
+  const counts = coreCounts(CORES);
+  const servers = [...peers(), ['Skein', await bundledSkein()] as const];
+  const points = counts.flatMap((cores) =>
+    servers.map(([title, unrestricted]): Contender => {
+      const command = onCores(unrestricted, cores);
+      if (command.kind === 'skein') return { title, kind: 'judged', command, skeinOptions: KEEP_WORKERS };
+      return { title, kind: 'peer', command, options: { 'io-threads': cores } };
+    }),
+  );
+  // All points take turns, so that a change in the machine's speed does not bend the curve.
+  const all = await measure(generator, points, load);
+  const rows = counts.map((_, row) => all.slice(row * servers.length, (row + 1) * servers.length));
+  const about = `Skein has the default settings for its cores, and the peers have as many \`io-threads\`. The load may use all ${CORES} cores, and limits the rate when it is nearly always busy.`;
+  const head = tableHead(['cores', ...servers.map(([title]) => title), 'Skein × one core', 'load busy, %']);
+  page.add('', `## ${titleOf(load)} by the number of cores`, '', about, '', head);
+  const skein = rows.map((row) => mediansOf(row.at(-1)!));
+  for (const [i, row] of rows.entries()) {
+    const gain = (skein[i].perSecond / skein[0].perSecond).toFixed(2);
+    page.add(tableLine([counts[i], ...row.map(cellOf), gain, (100 * skein[i].generatorBusy).toFixed(0)]));
+  }
+  const lines = servers.map(
+    ([title], at): Line => [title, rows.map((row, i) => [counts[i], mediansOf(row[at]).perSecond / 1000])],
+  );
+  const caption = `${titleOf(load)}: thousand commands per second, by cores`;
+  const file = `cores-${load.title.toLowerCase().replaceAll(' ', '-')}.svg`;
+  page.addChart(file, caption, lineChart(caption, lines, '{value}', conditions()));
 }
 
 /** Returns what a new server does one second after a load has begun in which each client keeps to one slot. */
@@ -203,19 +245,20 @@ const generator = new LoadGenerator(Math.ceil(CORES / CORES_PER_LOAD_THREAD));
 const page = new ResultPage('cores', 'What the cores gain');
 page.add(
   '',
+  SETTINGS_NOTE,
   `${clients} clients send requests that were made beforehand, and only count the replies and look for errors.`,
   `Each cell has thousand commands per second, the p99 in ms, and the cores that the server has used: medians of ${rounds} rounds.`,
   'The ratios are to one worker, to the best peer and to the processes: medians of the ratios within the rounds.',
   'On a noisy machine they differ from the ratios of the cells, which the chart shows. Compare only within a row.',
   'One worker has one shard, too. A replica takes its CPU time from the same cores.',
-  '',
-  tableHead(['', ...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`), 'goal']),
 );
-const SERIES = [...peers().map(([title]) => title), 'Skein, default', 'Skein, one worker'];
+const loads = [...LOADS, taggedLoad(clients)].filter((load) => new RegExp(values.only).test(titleOf(load)));
+const columns = [...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`)];
+if (loads.length > 0) page.add('', tableHead(['', ...columns, 'goal']));
+const SERIES = [...peers().map(([title]) => title), ...judged.map(({ title }) => title), 'Skein, one worker'];
 const charted = new Map<string, number[]>();
-for (const load of [...LOADS, taggedLoad(clients)]) {
-  const title = `${load.title} -P ${load.pipeline}`;
-  if (!new RegExp(values.only).test(title)) continue;
+for (const load of loads) {
+  const title = titleOf(load);
   const all = await measure(generator, contenders, load);
   const ratios = judged.map((one) =>
     RIVALS.map((rival) => ratioTo(rival, all[contenders.indexOf(one)], contenders, all)),
@@ -233,6 +276,8 @@ for (const load of [...LOADS, taggedLoad(clients)]) {
 }
 if (values.only + values.servers === '')
   page.addChart('cores.svg', 'Commands per second', rateChart(SERIES, charted, conditions()));
+for (const load of LOADS.filter((one) => CURVES.includes(titleOf(one))))
+  if (new RegExp(values.only).test(`curve: ${titleOf(load)}`)) await addCurve(page, generator, load);
 if (new RegExp(values.only).test('rings')) {
   page.add('', '## Rings', '', tableHead(['', 'default', '`cross-shard ring`', 'ratio']));
   for (const load of LOADS.slice(0, 2)) page.add(await ringRow(generator, load));

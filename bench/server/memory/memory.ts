@@ -5,10 +5,9 @@
  *     [--node /path/of/another/node]
  */
 import { parseArgs } from 'node:util';
-import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { sizeChart } from '../../support/charts.ts';
-import { peers, skeinsOn } from '../../support/peers.ts';
+import { defaultStart, publishedServers, type ServerSpec } from '../../support/lineup.ts';
 import { conditions, ResultPage } from '../../support/result-page.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 import { MAXMEMORY_MB, RULE_MB, sizeOverTime } from './changing-load.ts';
@@ -24,17 +23,15 @@ const { values } = parseArgs({
 });
 const isWanted = (name: string): boolean => values.only?.split(',').includes(name) ?? true;
 
-const opponents = peers();
-const skeins = await skeinsOn(values.node);
+const { peers: opponents, skeins } = await publishedServers(values.node);
 const page = new ResultPage('memory', 'Memory');
 
-async function resident(command: ServerCommand, { options, skeinOptions, run }: ResidentLoad): Promise<string> {
-  const server = await ServerProcess.start({
-    command,
-    options: options ?? {},
-    skeinOptions: skeinOptions ?? {},
-    startsOver: true,
-  });
+/** These servers run one at a time, so they keep the automatic rewrites, which need memory too. */
+const REWRITES = { 'auto-aof-rewrite-percentage': 100 };
+
+async function resident(spec: ServerSpec, { options, skeinOptions, run }: ResidentLoad): Promise<string> {
+  const own = { ...spec, skeinOptions: { ...spec.skeinOptions, ...skeinOptions } };
+  const server = await ServerProcess.start(defaultStart(own, { ...REWRITES, ...options }));
   try {
     return (await run(server, await server.connect())).map((mb) => mb.toFixed(0)).join(', ');
   } finally {
@@ -44,19 +41,26 @@ async function resident(command: ServerCommand, { options, skeinOptions, run }: 
 
 async function residentTable(): Promise<void> {
   const servers = [...opponents, ...skeins];
-  page.add('', '## Resident MB', '', 'One run each.', '', tableHead(['', ...servers.map(([title]) => title), 'goal']));
+  page.add(
+    '',
+    '## Resident MB',
+    '',
+    'One run each, with `appendonly yes`.',
+    '',
+    tableHead(['', ...servers.map(({ name }) => name), 'goal']),
+  );
   for (const [name, load] of Object.entries(RESIDENT_LOADS)) {
     if (!isWanted(name)) continue;
     const cells: string[] = [];
-    for (const [, command] of servers) cells.push(await resident(command, load));
+    for (const spec of servers) cells.push(await resident(spec, load));
     page.add(tableLine([load.title, ...cells, load.goal]));
   }
 }
 
 async function keyTable(): Promise<void> {
-  const titles = [...opponents.map(([title]) => title), 'Skein', '× the better peer'];
+  const titles = [...opponents.map(({ name }) => name), 'Skein', '× the better peer'];
   page.add('', '## Bytes per key', '', tableHead(['', ...titles]));
-  const commands = [...opponents.map(([, command]) => command), skeins[0][1]];
+  const commands = [...opponents, skeins[0]].map(({ command }) => command);
   const servers = await Promise.all(commands.map((command) => ServerProcess.start({ command })));
   const clients = await Promise.all(servers.map((server) => server.connect()));
   let logSum = 0;
@@ -75,16 +79,16 @@ async function keyTable(): Promise<void> {
 
 /** The load is light, so the servers get it at the same time. */
 async function timeChart(): Promise<void> {
-  const servers = [...opponents, skeins[0]];
+  const servers = [...opponents, { name: 'Skein', command: skeins[0].command }];
   const seconds = Math.ceil(60 * Number(values.minutes));
-  const results = await Promise.all(servers.map(([, command]) => sizeOverTime(command, seconds)));
+  const results = await Promise.all(servers.map(({ command }) => sizeOverTime(command, seconds)));
   const about = `A master with \`maxmemory ${MAXMEMORY_MB}mb\`, a journal and a replica, under a load that changes.`;
   const rule = `[The rule](../../docs/guide/sizing.md#memory) allows Skein ${RULE_MB.toFixed(0)} MB.`;
   const head = tableHead(['', 'peak MB, without child processes', 'rewrites', 'full syncs']);
   page.add('', '## Over time', '', `${about} ${rule}`, '', head);
   for (const [i, { peakMb, rewrites, fullSyncs }] of results.entries())
-    page.add(tableLine([servers[i][0], peakMb.toFixed(0), rewrites, fullSyncs]));
-  const lines = new Map(servers.map(([title], i) => [title, results[i].residentMb]));
+    page.add(tableLine([servers[i].name, peakMb.toFixed(0), rewrites, fullSyncs]));
+  const lines = new Map(servers.map(({ name }, i) => [name, results[i].residentMb]));
   lines.set('the rule', Array(seconds).fill(RULE_MB));
   const chart = sizeChart(`Resident MB under maxmemory ${MAXMEMORY_MB}mb`, lines, conditions());
   page.addChart('memory-over-time.svg', 'The resident size over time', chart);

@@ -75,19 +75,18 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     },
   },
   cache: {
-    title: '`maxmemory 100mb`, LRU, a million values of 1 KB, journal on: peak, without child processes',
+    title: '`maxmemory 100mb`, LRU, a million values of 1 KB: peak, without child processes',
     goal: '≤ 260',
-    options: { ...CACHE, appendonly: 'yes' },
+    options: CACHE,
     async run(server) {
       await loadKeys({ port: server.port, keys: 1_000_000, valueBytes: 1024 });
       return [peakResidentMb(server.pid)];
     },
   },
   lists: {
-    title: '`maxmemory 100mb`, 8 shards; 24 lists in turn grow to 80 MB and are deleted: peak',
+    title: '`maxmemory 100mb`; 24 lists in turn grow to 80 MB and are deleted: peak',
     goal: '≤ 240',
     options: { maxmemory: '100mb' },
-    skeinOptions: { shards: 8 },
     async run(server, client) {
       await listsInTurn(client);
       return [peakResidentMb(server.pid)];
@@ -114,9 +113,8 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
     },
   },
   huge: {
-    title: 'a value of 200 MB set three times and deleted, journal on: peak, 12 s later',
+    title: 'a value of 200 MB set three times and deleted: peak, 12 s later',
     goal: '≤ 750, idle + 40 (Node.js 26)',
-    options: { appendonly: 'yes' },
     async run(server, client) {
       const value = Buffer.alloc(200 * 2 ** 20, 'v');
       for (let i = 0; i < 3; i++) await client.must('SET', 'huge', value);

@@ -59,30 +59,6 @@ function statsSince(beganMs: number, requests: number, timesMs: readonly number[
   return { thousandsPerSecond: requests / (performance.now() - beganMs), p99Ms: percentile(timesMs, 0.99) };
 }
 
-/** 50 clients send `count` transactions in all. Each is one write: MULTI, SET of ten scattered keys, EXEC. */
-export async function transactions(server: ServerProcess, count: number): Promise<Stats> {
-  const set = (n: number) => frame(['SET', `key:${String((n * 7919) % 10_000).padStart(12, '0')}`, 'value']);
-  const tenSets = (first: number) => Array.from({ length: 10 }, (_, i) => set(first + i));
-  const requests = Array.from({ length: 1000 }, (_, n) =>
-    Buffer.concat([frame(['MULTI']), ...tenSets(10 * n), frame(['EXEC'])]),
-  );
-  const reply = Buffer.from(`+OK\r\n${'+QUEUED\r\n'.repeat(10)}*10\r\n${'+OK\r\n'.repeat(10)}`);
-  const lines = await Line.open(server, 50);
-  const timesMs: number[] = [];
-  const beganMs = performance.now();
-  let sent = 0;
-  const send = async (line: Line): Promise<void> => {
-    while (sent < count) {
-      const sentMs = performance.now();
-      await line.expect(reply, requests[sent++ % requests.length]);
-      timesMs.push(performance.now() - sentMs);
-    }
-    line.close();
-  };
-  await Promise.all(lines.map(send));
-  return statsSince(beganMs, count, timesMs);
-}
-
 /** Each run has its own channel, because the server may still count the subscribers of the last one. */
 let channels = 0;
 

@@ -2,14 +2,14 @@
 import { inTurns, mediansOf } from '../../../src/tools/tune/rounds.ts';
 import { type Options, ServerGroup } from '../../../test/support/server-process.ts';
 import type { Contender } from '../../support/compare-servers.ts';
-import type { Titled } from '../../support/peers.ts';
+import { defaultStart, type ServerSpec } from '../../support/lineup.ts';
 import { ResultPage } from '../../support/result-page.ts';
 import { tableHead, tableLine } from '../../support/run-options.ts';
 import type { Stats } from '../../support/taking-turns.ts';
 
 interface ComparisonOptions {
-  readonly peers: readonly Titled[];
-  readonly skeins: readonly Titled[];
+  readonly peers: readonly ServerSpec[];
+  readonly skeins: readonly ServerSpec[];
   readonly rounds: number;
   /** Chooses rows by their titles. */
   readonly only: RegExp;
@@ -18,7 +18,7 @@ interface ComparisonOptions {
 }
 
 /** A figure of the measurements, as a row shows it. */
-export interface Figure {
+interface Figure {
   readonly name: string;
   readonly digits: number;
   /** Says which of the peers is the better one. */
@@ -38,7 +38,7 @@ const WARM_RUNS = 3;
 export class Comparison {
   readonly page = new ResultPage('speed', 'Speed');
   readonly options: ComparisonOptions;
-  readonly all: readonly Titled[];
+  readonly all: readonly ServerSpec[];
 
   constructor(options: ComparisonOptions) {
     this.options = options;
@@ -49,7 +49,7 @@ export class Comparison {
     return this.options.only.test(title);
   }
 
-  addHead(title: string, about: string, goals: string, names = this.all.map(([name]) => name)): void {
+  addHead(title: string, about: string, goals: string, names = this.all.map(({ name }) => name)): void {
     this.page.add('', `## ${title}`, '', about, '', tableHead(['', ...names, goals]));
   }
 
@@ -74,12 +74,12 @@ export class Comparison {
   /** Starts one server in `group`. `skeinOptions` are for Skein only. */
   async start(
     group: ServerGroup,
-    [name, command]: Titled,
+    spec: ServerSpec,
     options: Options = {},
     skeinOptions: Options = {},
   ): Promise<Contender> {
-    const own = { ...skeinOptions, ...this.options.settings };
-    return { name, process: await group.start({ command, options, skeinOptions: own, startsOver: true }) };
+    const own = { ...spec.skeinOptions, ...skeinOptions, ...this.options.settings };
+    return { name: spec.name, process: await group.start(defaultStart({ ...spec, skeinOptions: own }, options)) };
   }
 
   /** Runs `use` with a group for its servers, and removes them afterwards. */

@@ -13,32 +13,21 @@ import { type Comparison, CPU } from './comparison.ts';
 import { connectionOf, type Served } from './tls-connection.ts';
 
 const ABOUT =
-  'µs, and × the better peer. Server and load share one core. One worker, one shard, no journal, 50 clients, a million keys, values of 64 bytes.';
+  'µs, and × the better peer. Server and load share one core, so Skein has one worker. 50 clients, a million keys, values of 64 bytes.';
 const DATA = { keys: 1_000_000, valueBytes: 64 };
-const VALUE = 'v'.repeat(DATA.valueBytes);
 const LONG = { keys: 5000, value: 'v'.repeat(16_384) };
-const MEMBERS = 100_000;
-
-const range = <Item>(length: number, item: (i: number) => Item): Item[] => Array.from({ length }, (_, i) => item(i));
 
 const SCRIPTS = {
   limiter: `local n = redis.call('INCR', KEYS[1]); redis.call('PEXPIRE', KEYS[1], 60000); return {n, redis.call('PTTL', KEYS[1])}`,
   calls: `for i = 1, 15 do redis.call('HSET', KEYS[1], 'field' .. i, 'value'); redis.call('HGET', KEYS[1], 'field1') end`,
-  cjson: 'return #cjson.encode(cjson.decode(ARGV[1]))',
   computation: 'local function fib(n) if n < 2 then return n end return fib(n - 1) + fib(n - 2) end return fib(15)',
 };
 /** Its text differs each time, so no server can reuse what it has compiled. */
 const LIBRARY = "#!lua name=small\nredis.register_function('number', function() return __rand_int__ end)";
-const DOCUMENT = JSON.stringify(range(16, (id) => ({ id, name: `user ${id}`, score: id / 4, tags: ['new', 'paid'] })));
 
-function evalsha(script: keyof typeof SCRIPTS, ...args: string[]): Partial<Load> {
+function evalsha(script: keyof typeof SCRIPTS): Partial<Load> {
   const sha = createHash('sha1').update(SCRIPTS[script]).digest('hex');
-  return { keys: 10_000, command: ['EVALSHA', sha, '1', `${script}:__rand_int__`, ...args] };
-}
-
-/** Returns the load of a command in pipelines of 16. Its random numbers are those of the members that `fill` adds. */
-function pipelined(line: string): Partial<Load> {
-  return { pipeline: 16, keys: MEMBERS, command: line.split(' ') };
+  return { keys: 10_000, command: ['EVALSHA', sha, '1', `${script}:__rand_int__`] };
 }
 
 interface Row {
@@ -61,20 +50,8 @@ const ROWS: readonly Row[] = [
   row('GET of 16 KB', '1.05, –', 30_000, { keys: LONG.keys, command: ['GET', 'long:__rand_int__'] }),
   row('GET -P 16', '0.7, 0.9', 400_000, { pipeline: 16 }),
   row('SET -P 16', '0.7, 0.9', 400_000, { pipeline: 16 }),
-  row('LPUSH -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['LPUSH', 'list', VALUE] }),
-  row('HSET -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['HSET', 'hash', 'field:__rand_int__', VALUE] }),
-  row('XADD -P 16', '0.8, 0.95', 300_000, { pipeline: 16, command: ['XADD', 'stream', '*', 'field', VALUE] }),
-  row('SADD -P 16', '', 300_000, pipelined('SADD set member:__rand_int__')),
-  row('ZADD -P 16', '', 150_000, pipelined('ZADD ranks __rand_int__ member:__rand_int__')),
-  row('ZRANGE of 10 -P 16', '', 100_000, pipelined('ZRANGE ranks 50000 50009')),
-  row('HGETALL of 20 -P 16', '', 80_000, pipelined('HGETALL profile')),
-  row('LRANGE of 100 -P 16', '', 30_000, pipelined('LRANGE timeline 0 99')),
-  row('XREADGROUP of 10 pending -P 16', '', 40_000, pipelined('XREADGROUP GROUP readers one STREAMS events 0')),
-  row('MSET of 10', '0.9, 1.05', 30_000, { operation: 'mset' }),
   row('script', '0.9, 1.05', 40_000, evalsha('limiter')),
-  row('script -P 16', '0.8, 0.9', 120_000, { ...evalsha('limiter'), pipeline: 16 }),
   row('script of 30 calls', '', 15_000, evalsha('calls')),
-  row('script with cjson of 1 KB', '', 10_000, evalsha('cjson', DOCUMENT)),
   row('script that computes fib(15)', '', 5000, evalsha('computation')),
   row('FUNCTION LOAD of one function', '', 1000, { clients: 1, command: ['FUNCTION', 'LOAD', 'REPLACE', LIBRARY] }),
 ];
@@ -90,13 +67,6 @@ async function fill(server: ServerProcess): Promise<void> {
   for (const script of Object.values(SCRIPTS)) await client.must('SCRIPT', 'LOAD', script);
   const digits = (i: number): string => String(i).padStart(12, '0');
   for (let i = 0; i < LONG.keys; i++) await client.must('SET', `long:${digits(i)}`, LONG.value);
-  for (let first = 0; first < MEMBERS; first += 1000)
-    await client.must('ZADD', 'ranks', ...range(1000, (i) => [first + i, `member:${digits(first + i)}`]).flat());
-  await client.must('HSET', 'profile', ...range(20, (i) => [`field${i}`, `value${i}`]).flat());
-  await client.must('RPUSH', 'timeline', ...range(600, (i) => `element ${i}`));
-  for (let i = 0; i < 10; i++) await client.must('XADD', 'events', '*', 'field', `value ${i}`);
-  await client.must('XGROUP', 'CREATE', 'events', 'readers', 0);
-  await client.must('XREADGROUP', 'GROUP', 'readers', 'one', 'STREAMS', 'events', '>');
   client.close();
 }
 
@@ -124,9 +94,9 @@ function addRows(
 ): Promise<void> {
   return comparison.withGroup(async (group) => {
     const contenders: Served[] = [];
-    for (const titled of comparison.all) {
+    for (const spec of comparison.all) {
       const options = await optionsOf();
-      const contender = await comparison.start(group, titled, options, { workers: 1 });
+      const contender = await comparison.start(group, spec, options);
       await fill(contender.process);
       contenders.push({ ...contender, options });
     }

@@ -1,16 +1,14 @@
 /**
  * Skein beside Redis 8.8 and Valkey 9.1, on this Node.js and on Node.js 24. It also draws the chart of the README.
  *
- *   npm run bench
- *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:|BullMQ'] [--rounds 5] [--node 22] [--set name=value]
+ *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:'] [--rounds 5] [--node 22] [--set name=value]
  */
 import { parseArgs } from 'node:util';
 import { installNode, newestOfLine } from '../../../test/support/node-installs.ts';
 import { cpuChart } from '../../support/charts.ts';
-import { peers, skeinsOn } from '../../support/peers.ts';
+import { publishedServers, SETTINGS_NOTE } from '../../support/lineup.ts';
 import { conditions } from '../../support/result-page.ts';
 import { settingsOf } from '../../support/run-options.ts';
-import { addBullmqTable } from './bullmq-table.ts';
 import { Comparison } from './comparison.ts';
 import { addCpuTable } from './cpu-table.ts';
 import { addThroughputTable, addWorkersTable } from './throughput-table.ts';
@@ -34,8 +32,7 @@ const { values } = parseArgs({
   },
 });
 const comparison = new Comparison({
-  peers: peers(),
-  skeins: await skeinsOn(values.node.map((line) => installNode(newestOfLine(Number(line))))),
+  ...(await publishedServers(values.node.map((line) => installNode(newestOfLine(Number(line)))))),
   rounds: Number(values.rounds),
   only: new RegExp(values.only),
   settings: settingsOf(values.set),
@@ -43,15 +40,16 @@ const comparison = new Comparison({
 const { page } = comparison;
 page.add(
   '',
-  `Medians of ${values.rounds} rounds, after three runs that do not count: 15 of MULTI, PUBLISH and BLPOP, and ten of BullMQ.`,
+  SETTINGS_NOTE,
+  `Medians of ${values.rounds} rounds, after three runs that do not count: 15 of PUBLISH and BLPOP.`,
   'In a round of redis-benchmark the servers take five turns of 80 ms. p99 and the other loads are of whole runs.',
 );
 const charted = [...(await addCpuTable(comparison))].filter(([title]) => title in CHARTED);
 if (charted.length > 0) {
-  const servers = comparison.all.map(([name]) => name);
+  const servers = comparison.all.map(({ name }) => name);
   const loads = new Map(charted.map(([title, micros]) => [CHARTED[title], micros]));
   page.addChart('speed.svg', 'CPU per command', cpuChart(servers, loads, conditions()));
 }
-for (const add of [addThroughputTable, addWorkersTable, addBullmqTable]) await add(comparison);
+for (const add of [addThroughputTable, addWorkersTable]) await add(comparison);
 page.save();
 process.exit(0);

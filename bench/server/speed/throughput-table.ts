@@ -2,6 +2,7 @@
  * Requests per second and p99 with default settings and nothing pinned. The one thread of redis-benchmark limits the
  * faster servers.
  */
+
 import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import { USUAL_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
 import { createKeys } from '../../../src/tools/tune/workload-data.ts';
@@ -12,9 +13,10 @@ import { type Load, measure } from '../../support/compare-measure.ts';
 import type { Contender } from '../../support/compare-servers.ts';
 import { loadKeys } from '../../support/load-keys.ts';
 import { fillByMemtier, MEMTIER, measureByMemtier } from '../../support/memtier.ts';
+import { compactJournal } from '../../support/server-data.ts';
 import { measureInSlices } from '../../support/sliced-loads.ts';
 import type { Stats } from '../../support/taking-turns.ts';
-import { blockingPops, publish, transactions } from './client-loads.ts';
+import { blockingPops, publish } from './client-loads.ts';
 import { type Comparison, CPU, P99, RATE } from './comparison.ts';
 import { connectionOf, type Served } from './tls-connection.ts';
 
@@ -52,7 +54,11 @@ async function resultsOf(
   warmRuns?: number,
 ): Promise<Stats[]> {
   if (typeof load === 'function') return comparison.medians(servers, (one) => load(one.process), warmRuns);
-  const runs = await comparison.medians(servers, async (one) => ({ ...(await measure(one, load, connectionOf(one))) }));
+  const runs = await comparison.medians(servers, async (one) => {
+    const sample = await measure(one, load, connectionOf(one));
+    await compactJournal(one.process);
+    return { ...sample };
+  });
   const slices = await measureInSlices(servers, load, comparison.options.rounds, connectionOf);
   return slices.map((stats, i) => ({ ...stats, p99Ms: runs[i].p99Ms }));
 }
@@ -63,15 +69,6 @@ function getAndSet(title: string, pipeline: number, requests: number, data = SHO
 
 function withKeys(data: typeof SHORT): (server: ServerProcess) => Promise<unknown> {
   return ({ port }) => loadKeys({ port, ...data, order: 'scattered' });
-}
-
-function journalled(appendfsync: string, requests: number, ...more: Row[]): Group {
-  return {
-    options: () => ({ appendonly: 'yes', appendfsync, 'auto-aof-rewrite-percentage': 0 }),
-    prepare: withKeys(SHORT),
-    goal: GOAL,
-    rows: [[`SET with appendfsync ${appendfsync}`, benchmark('set', 1, requests)], ...more],
-  };
 }
 
 const REPLICATED: Group = {
@@ -128,11 +125,12 @@ const GROUPS: readonly Group[] = [
   { prepare: withKeys(LONG), goal: GOAL, rows: getAndSet('of 16 KB', 1, 25_000, LONG) },
   MIX,
   ...(isInstalled(MEMTIER) ? [MIX_BY_MEMTIER] : []),
-  journalled('everysec', 50_000),
-  journalled('always', 30_000, [
-    'SET with appendfsync always, one client',
-    { ...benchmark('set', 1, 2000), clients: 1 },
-  ]),
+  {
+    options: () => ({ appendfsync: 'always' }),
+    prepare: withKeys(SHORT),
+    goal: GOAL,
+    rows: [['SET with appendfsync always, one client', { ...benchmark('set', 1, 2000), clients: 1 }]],
+  },
   REPLICATED,
   {
     options: () => tlsOptions(FILES.rsa),
@@ -149,7 +147,6 @@ const GROUPS: readonly Group[] = [
     // These runs are short: Skein needs about eleven of BLPOP until its rate no longer rises.
     warmRuns: 15,
     rows: [
-      ['MULTI of 10 SETs', (server) => transactions(server, 15_000)],
       ['PUBLISH -P 1 to 10 subscribers', (server) => publish(server, 10, 1, 3000)],
       ['PUBLISH -P 16 to 100 subscribers', (server) => publish(server, 100, 16, 375)],
       ['RPUSH to a client in BLPOP', (server) => blockingPops(server, 2000)],
@@ -167,10 +164,10 @@ export async function addThroughputTable(comparison: Comparison): Promise<void> 
   for (const { options: optionsOfOne, prepare, goal, warmRuns, rows } of groups)
     await comparison.withGroup(async (group) => {
       const servers: Served[] = [];
-      for (const titled of comparison.all) {
+      for (const spec of comparison.all) {
         const options = (await optionsOfOne?.()) ?? {};
-        const contender = await comparison.start(group, titled, options);
-        await prepare(contender.process, (more) => comparison.start(group, titled, more));
+        const contender = await comparison.start(group, spec, options);
+        await prepare(contender.process, (more) => comparison.start(group, spec, more));
         servers.push({ ...contender, options });
       }
       for (const [title, load] of rows)
@@ -186,7 +183,7 @@ export async function addWorkersTable(comparison: Comparison): Promise<void> {
   const [skein] = comparison.options.skeins;
   // The goals are closer than the noise of a few rounds.
   const rounds = 3 * comparison.options.rounds;
-  const about = `Thousand requests per second, and CPU per command in µs; both × one worker. ${skein[0]}; medians of ${rounds}.`;
+  const about = `Thousand requests per second, and CPU per command in µs; both × one worker. ${skein.name}; medians of ${rounds}.`;
   comparison.addHead('Default settings beside one worker', about, 'goals', ['--workers 1', 'default']);
   await comparison.withGroup(async (group) => {
     const servers: Contender[] = [];

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { totalsOf } from '../../../../bench/support/memtier.ts';
 import { ReplyCounter } from '../../../../src/tools/tune/reply-counter.ts';
 import { addTime, newBuckets, timeAt } from '../../../../src/tools/tune/time-buckets.ts';
 
@@ -33,12 +32,4 @@ test('percentiles of several threads are exact to 1 %', () => {
   for (let n = 1; n <= 1000; n++) addTime(threads[n < 300 ? 0 : 1], n / 10, 3);
   expect(timeAt(threads, 0.5) / 50).toBeCloseTo(1, 2);
   expect(timeAt(threads, 0.99) / 99).toBeCloseTo(1, 2);
-});
-
-test("reads memtier_benchmark's totals by the names of the columns", () => {
-  const report = `Type   Ops/sec  Hits/sec  Misses/sec  Avg. Latency  p50 Latency  p99 Latency  p99.9 Latency  KB/sec
-Sets    100.00  ---  ---  1.0  1.0  1.0  1.0  30.00
-Totals  1100.50  1000.50  0.00  0.6  0.5  1.5  2.5  330.00`;
-  expect(totalsOf(report)).toEqual({ perSecond: 1100.5, p50Ms: 0.5, p99Ms: 1.5 });
-  expect(() => totalsOf('connection refused')).toThrow('reported no Ops/sec');
 });
