@@ -1,5 +1,5 @@
 /**
- * `npm run bench` runs `speed`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them. Each
+ * `npm run bench` runs `applications`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them. Each
  * script begins with its options.
  */
 import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
@@ -11,8 +11,12 @@ const INSTALL = 'node test/support/own-packages.ts bench';
 const WRITING: NamedRuns = {
   applications: ['ioredis and BullMQ: CPU, rate and p99', 'node bench/server/applications/applications.ts'],
   sweep: ['the CPU time of every data command, worst first', 'node bench/server/sweep/sweep.ts'],
-  speed: ['CPU per command, throughput and BullMQ', `${INSTALL} && node bench/server/speed/speed.ts`],
+  speed: [
+    'GET, SET, scripts and Pub/Sub over many kinds of connections',
+    `${INSTALL} && node bench/server/speed/speed.ts`,
+  ],
   cores: ['what all cores gain over one worker and over the peers', `${INSTALL} && node bench/server/cores/cores.ts`],
+  restart: ['journal size and restart time for a million transactions', 'node bench/server/restart.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
   footprint: ['the start and the idle CPU, of the program and of createServer()', 'node bench/server/footprint.ts'],
   library: [
@@ -35,7 +39,8 @@ const ALL = Object.values(WRITING).map(([, command]) => command);
 
 const BENCHMARKS: NamedRuns = {
   ...WRITING,
-  all: ['all of the above, in over two hours: every page and table is written anew', ALL.join(' && ')],
+  all: ['all of the above, in several hours: every page and table is written anew', ALL.join(' && ')],
+  report: ['one report about this machine, with a curve over its cores', `${INSTALL} && node bench/report.ts`],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   persistence: ['the price of durability and snapshots, and the time to load', 'node bench/server/persistence.ts'],
   pools: ['what threads gain for a rewrite, skein check and skein migrate', 'node bench/server/pools.ts'],
@@ -47,4 +52,4 @@ const BENCHMARKS: NamedRuns = {
   'failover-demo': ['shows a failover, and measures nothing', 'node bench/features/failover-demo.ts'],
 };
 
-process.exit(runNamed('bench', BENCHMARKS, 'speed'));
+process.exit(runNamed('bench', BENCHMARKS, 'applications'));

@@ -262,7 +262,15 @@ export const SUBSETS: Readonly<Record<string, readonly string[]>> = {
 
 /** The data commands without a load, by reason. A name includes its subcommands, and `*` ends a prefix. */
 export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
-  'Redis 8.8 does not have them': ['delifeq', 'lmovem', 'blmovem', 'sunioncard', 'sdiffcard', 'object|version', 'client|snapshot'],
+  'Redis 8.8 does not have them': [
+    'delifeq',
+    'lmovem',
+    'blmovem',
+    'sunioncard',
+    'sdiffcard',
+    'object|version',
+    'client|snapshot',
+  ],
   'Redis needs modules for them, which the installed build lacks': ['json.*', 'ft.*', 'bf.*'],
   'Skein updates the graph in the background, so a short run would miss a part of their cost': ['vadd', 'vrem'],
   'They remove or replace the data of all other loads': ['flushall', 'flushdb', 'swapdb'],
