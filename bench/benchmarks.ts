@@ -16,6 +16,7 @@ const WRITING: NamedRuns = {
     `${INSTALL} && node bench/server/speed/speed.ts`,
   ],
   cores: ['what all cores gain over one worker and over the peers', `${INSTALL} && node bench/server/cores/cores.ts`],
+  counts: ['latches, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['journal size and restart time for a million transactions', 'node bench/server/restart.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
   footprint: ['the start and the idle CPU, of the program and of createServer()', 'node bench/server/footprint.ts'],

@@ -2,7 +2,7 @@
  * Runs the benchmarks of the server, and writes one report about this machine: report.md and its charts. It changes no
  * page of the repository. If a part fails, the report says so, the other parts still run, and the exit status is 1.
  *
- *   npm run bench -- report [--out bench/report] [--quick] [--parts applications,sweep,cores,speed,restart,memory]
+ *   npm run bench -- report [--out bench/report] [--quick] [--parts applications,sweep,cores,speed,counts,restart,memory]
  *
  * `--quick` runs fewer loads and rounds.
  */
@@ -23,6 +23,7 @@ const PARTS: Readonly<Record<string, readonly [script: string, ...quickOptions: 
   sweep: ['sweep/sweep.ts', '--subset', 'overview'],
   cores: ['cores/cores.ts', '--rounds', '3', '--only', '^curve: [GS]ET'],
   speed: ['speed/speed.ts', '--rounds', '3', '--only', 'rate: GET and SET'],
+  counts: ['counts/counts.ts', '--shards', '16'],
   restart: ['restart.ts', '--transactions', '100000'],
   memory: ['memory/memory.ts', '--only', 'idle'],
 };
