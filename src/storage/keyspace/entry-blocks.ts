@@ -19,7 +19,6 @@ import {
   expiryOf,
   HAS_EXPIRY,
   headerBytesOf,
-  KEEP_EXPIRY,
   keyBytesOf,
   LARGE,
   NO_EXPIRY,

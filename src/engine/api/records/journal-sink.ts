@@ -5,9 +5,10 @@
  * Invariant 1: the records of an operation become visible together, after all of them are written
  *              (rule "closed records").
  */
-import { ShardSet } from '../../../storage/shard/shard-set.ts';
+
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { DurabilityFilter } from './durability-filter.ts';
 import type { Operation } from './operation.ts';
