@@ -49,7 +49,7 @@ export class BatchWriter implements BatchLink {
     this.bell = new Doorbell(words.i32, GLOBAL.bell);
   }
 
-  /** The system's error number if the last write has failed, else 0. */
+  /** The system's error number from a failed write until a retry has caught up, else 0. */
   get errno(): number {
     return this.words.i32[this.words.writeError];
   }
@@ -121,7 +121,8 @@ export class BatchWriter implements BatchLink {
     words.f64[words.fileBytes] += this.batchBytes;
     words.f64[words.batches]++;
     words.storeWritten(this.end);
-    words.i32[words.writeError] = 0;
+    // Parts of the next epoch need another flush. Until then only the error holds their replies back (Outbox.mayLeave).
+    if (this.errno !== 0 && !words.hasParts()) words.i32[words.writeError] = 0;
   }
 
   /** Removes the uncommitted batch from the file. Its records stay in memory. */

@@ -77,6 +77,22 @@ test('a full disk rolls back all batches, fails every shard with parts, and is r
   expect(newWorld(world.files.clone()).replayed.flat()).toHaveLength(4);
 });
 
+test('a shard stays refused until the retry has written both epochs', () => {
+  const files = new InterruptedFiles();
+  const world = newWorld(files);
+  const [journal] = world.journals;
+  world.unit([0, 1], 'of the closed epoch', 'v');
+  files.capacity = 0;
+  journal.drain();
+  world.unit([0, 1], 'of the open epoch', 'v');
+  files.capacity = Infinity;
+  const refused: boolean[] = [];
+  files.afterWrite = () => refused.push(journal.isRefused());
+  world.tick();
+  expect(refused).toEqual([true, true, true, true]);
+  expect([journal.isRefused(), world.control.state]).toEqual([false, 0]);
+});
+
 test('if a durable batch is missing, the error names its file and not only the next of the cycle', () => {
   const world = newWorld();
   const empty = world.files.content(incrementPath(3));
