@@ -83,8 +83,17 @@ export class WorkerDurability implements Durability {
     return this.control.state === 0 ? 0 : STATE.diskBroken;
   }
 
-  /** Writes what is published, for instance by maintenance. */
+  /** Writes what is published, for instance by maintenance. Skips journals whose locks are busy. */
   drainAll(): void {
     for (const journal of this.journals) if (journal.enabled && journal.undrained()) journal.drain();
+  }
+
+  /** Works like `drainAll`, but blocks while another thread has the locks. Gives up if the disk is broken. */
+  drainAllBlocking(): void {
+    for (const journal of this.journals) {
+      if (!journal.enabled) continue;
+      const head = journal.head();
+      while (journal.written() < head && !journal.drain() && !this.diskBroken()) this.control.nap();
+    }
   }
 }

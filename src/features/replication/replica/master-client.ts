@@ -163,7 +163,7 @@ export class MasterClient {
   acknowledge(): void {
     const { durability, replication } = this.worker;
     // What is acknowledged must survive the end of the process.
-    durability.drainAll();
+    durability.drainAllBlocking();
     const offset = replication.headNow();
     this.toldSynced = this.syncedUpTo(offset);
     const synced = this.toldSynced < 0 ? [] : ['FACK', this.toldSynced];

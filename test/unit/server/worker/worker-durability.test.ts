@@ -1,7 +1,17 @@
-/** Which threads a group commit on a worker wakes. */
-import { expect, test } from 'vitest';
+/** Which threads a group commit on a worker wakes, and how a worker waits for a busy journal. */
+import { closeSync, openSync } from 'node:fs';
+import { devNull } from 'node:os';
+import { expect, onTestFinished, test } from 'vitest';
 import { WorkerDurability } from '../../../../src/server/worker/worker-durability.ts';
-import { createJournalMemory, GLOBAL, SYNC_STATISTIC } from '../../../../src/storage/journal/journal-memory.ts';
+import {
+  createJournalMemory,
+  GLOBAL,
+  JournalWords,
+  openJournal,
+  POLICY,
+  releaseWord,
+  SYNC_STATISTIC,
+} from '../../../../src/storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 
 test('a registered worker that syncs wakes itself, because no later group commit would release its held replies', () => {
@@ -15,4 +25,22 @@ test('a registered worker that syncs wakes itself, because no later group commit
   durability.awaitDurable();
   durability.syncHere();
   expect(rings).toBe(1);
+});
+
+test('drainAllBlocking writes the records after another thread has released the lock', () => {
+  const memory = createJournalMemory(1, { blockBytes: 256, chainBytes: 256 * 64 });
+  const fd = openSync(devNull, 'w');
+  onTestFinished(() => closeSync(fd));
+  openJournal(memory, 0, { position: 0, fd, fileBytes: 0, salt: 1, policy: POLICY.no });
+  const durability = new WorkerDurability(memory, {} as ShardAccess, 0);
+  const [journal] = durability.journals;
+  journal.begin(0);
+  journal.command(0, 1);
+  journal.argText('PING');
+  journal.publish();
+  const { i32, drain } = new JournalWords(memory, 0);
+  i32[drain] = 1;
+  durability.control.nap = () => releaseWord(i32, drain);
+  durability.drainAllBlocking();
+  expect(journal.undrained()).toBe(false);
 });
