@@ -5,9 +5,10 @@
  * Invariant 1: the records of an operation become visible together, after all of them are written
  *              (rule "closed records").
  */
-import { ShardSet } from '../../../storage/shard/shard-set.ts';
+
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { DurabilityFilter } from './durability-filter.ts';
 import type { Operation } from './operation.ts';
@@ -85,8 +86,8 @@ export class JournalSink extends RecordSink {
     this.openShards.add(journal.shard);
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
-    // Recovery keeps whole batches. MULTI is for Redis's tools, which see one file, so it cannot help across shards.
-    if (ctx.isBatch && ctx.heldCount === 1 && !journal.feedsKeeper) journal.transactionOpen();
+    // Recovery keeps whole batches. MULTI is only for Redis's tools, so a single cross-shard command needs none.
+    if (ctx.isBatch && !journal.feedsKeeper) journal.transactionOpen();
   }
 
   override publish(ctx: Operation): boolean {
