@@ -94,10 +94,11 @@ test('without the log, the files are a valid data set that lacks only the newest
 
 test('a commit whose bytes the one before has copied already is restored, too', () => {
   const world = withLog();
-  const { captureHeads } = JournalControl.prototype;
-  vi.spyOn(JournalControl.prototype, 'captureHeads').mockImplementationOnce(function (this: JournalControl, heads) {
-    captureHeads.call(this, heads);
+  const { captureWritten } = JournalControl.prototype;
+  vi.spyOn(JournalControl.prototype, 'captureWritten').mockImplementationOnce(function (this: JournalControl, cut) {
+    captureWritten.call(this, cut);
     world.unit([0], 'late', 'v');
+    world.journals[0].drain();
   });
   commit(world, [0], 'a');
   world.sync();
