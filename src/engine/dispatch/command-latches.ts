@@ -3,13 +3,13 @@
  * rule "wait without latches").
  */
 
-import { HoldWidth } from './hold-width.ts';
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import { HoldWidth } from './hold-width.ts';
 import { LatchAssertions } from './latch-assertions.ts';
 
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */

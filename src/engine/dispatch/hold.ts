@@ -15,11 +15,11 @@
  * Invariant 3: a shard with blocked clients is written in a hold of its own, because serving them takes more latches.
  */
 
-import { ShardSet } from '../../storage/shard/shard-set.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';

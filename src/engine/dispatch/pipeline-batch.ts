@@ -13,13 +13,13 @@
  *            because other clients could see that.
  */
 
-import type { HoldWidth } from './hold-width.ts';
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
 import { admitsToBatch, fitsBatch, type GateFacts, sessionAllowsBatch } from './gate.ts';
 import { Hold, type HoldDeps } from './hold.ts';
+import type { HoldWidth } from './hold-width.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
 /** Commands with longer arguments run alone, because they keep the latch longer. */

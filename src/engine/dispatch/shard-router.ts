@@ -1,12 +1,12 @@
 /** Finds the shards of a command's keys: fills `ctx.held`, and hash and shard of each key argument. */
 
-import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
+import { ShardSet } from '../../storage/shard/shard-set.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { ERR } from '../api/errors.ts';
 import { type CommandInfo, REACH } from '../api/spec/command-info.ts';

@@ -45,7 +45,10 @@ export class JointFlush {
 
   private constructor(memory: JournalMemory) {
     this.i32 = new Int32Array(memory.control);
-    this.writers = Array.from({ length: memory.shards }, (_, i) => new BatchWriter(memory, new JournalWords(memory, i)));
+    this.writers = Array.from(
+      { length: memory.shards },
+      (_, i) => new BatchWriter(memory, new JournalWords(memory, i)),
+    );
     this.members = this.writers.slice();
   }
 

@@ -10,10 +10,11 @@
  * Invariant 2: after `endTransaction` the caller keeps no reference to the transaction or its bytes, because both are
  *              reused.
  */
-import { ShardSet } from '../../../storage/shard/shard-set.ts';
+
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import { newArray, newBuffer, requireRoomToGrow } from '../../../../native-free-shm/system-room.ts';
 import type { Args } from '../../../resp/args.ts';
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { FLAG } from '../spec/spec.ts';
 

@@ -14,9 +14,9 @@
  *              (rule "closed records").
  */
 
-import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';

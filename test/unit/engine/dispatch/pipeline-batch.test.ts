@@ -2,12 +2,12 @@
  * Checks that pipelined commands under one latch behave as if run one by one, and that waiting threads get the latch in
  * between.
  */
-import { HOLDS_PER_INCREASE } from '../../../../src/engine/dispatch/hold-width.ts';
-import { SHARD } from '../../../../src/storage/shard/shared-memory.ts';
+
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
+import { HOLDS_PER_INCREASE } from '../../../../src/engine/dispatch/hold-width.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import type { Journal } from '../../../../src/storage/journal/journal.ts';
