@@ -17,8 +17,6 @@ import {
   HeightHistogram,
   isDense,
   isHyperLogLog,
-  REGISTERS,
-  raiseToDense,
   rememberCardinality,
   rememberedCardinality,
   setDenseRegister,
@@ -28,9 +26,9 @@ import {
   addSparse,
   MAX_SPARSE_BYTES,
   RAISE,
-  raiseToSparse,
   sparseRegister,
 } from '../../storage/types/hyper-log-log/hyper-log-log-sparse.ts';
+import { HyperLogLogUnion } from '../../storage/types/hyper-log-log/hyper-log-log-union.ts';
 import { resize, storeBytes } from '../strings/string-value.ts';
 
 export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';
@@ -39,7 +37,7 @@ const NOT_HYPER_LOG_LOG = 'WRONGTYPE Key is not a valid HyperLogLog string value
 const register = new ElementRegister();
 const scratch = new HyperLogLogScratch();
 const histogram = new HeightHistogram();
-const heights = new Uint8Array(REGISTERS);
+const union = new HyperLogLogUnion();
 
 /**
  * Loads the value of entry `h` with `ks.value`. Returns true if it has the header of a HyperLogLog, or false after an
@@ -168,39 +166,32 @@ function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): 
   ctx.dirty++;
 }
 
-/** Merges the value that `ks.value` has loaded into `heights`. Returns false if it is corrupt. */
-function raiseHeights(ks: Keyspace): boolean {
-  if (!isDense(ks.vBuf, ks.vStart)) return raiseToSparse(heights, ks.vBuf, ks.vStart, ks.vEnd);
-  raiseToDense(heights, ks.vBuf, ks.vStart);
+/** Fills `union` with the values of all key arguments. Returns false after an error reply. */
+function readUnion(ctx: CommandContext, args: Args, reply: ReplyWriter): boolean {
+  union.clear();
+  for (let i = 1; i < args.count; i++) {
+    const h = ctx.findRead(i);
+    const { ks } = ctx;
+    if (h === 0) continue;
+    if (!openHyperLogLog(ks, h, reply)) return false;
+    if (isDense(ks.vBuf, ks.vStart)) {
+      union.addDense(ks.vView, ks.vBuf, ks.vStart);
+    } else if (!union.addSparse(ks.vBuf, ks.vStart, ks.vEnd)) {
+      reply.error(DAMAGED);
+      return false;
+    }
+  }
   return true;
 }
 
 function countUnion(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  heights.fill(0);
-  for (let i = 1; i < args.count; i++) {
-    const h = ctx.findRead(i);
-    if (h === 0) continue;
-    if (!openHyperLogLog(ctx.ks, h, reply)) return;
-    if (!raiseHeights(ctx.ks)) return reply.error(DAMAGED);
-  }
-  histogram.clear();
-  histogram.addHeights(heights);
-  replyCardinality(histogram.cardinality(), reply);
+  if (readUnion(ctx, args, reply)) replyCardinality(union.cardinality(), reply);
 }
 
 // ---- PFMERGE
 
 export function pfmerge(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  heights.fill(0);
-  let wantsDense = false;
-  for (let i = 1; i < args.count; i++) {
-    const h = ctx.findRead(i);
-    const { ks } = ctx;
-    if (h === 0) continue;
-    if (!openHyperLogLog(ks, h, reply)) return;
-    if (isDense(ks.vBuf, ks.vStart)) wantsDense = true;
-    if (!raiseHeights(ks)) return reply.error(DAMAGED);
-  }
+  if (!readUnion(ctx, args, reply)) return;
   const old = ctx.findWrite(1);
   const { ks } = ctx;
   scratch.clear();
@@ -208,12 +199,7 @@ export function pfmerge(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     ks.value(old);
     if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd)) return reply.error(DAMAGED);
   }
-  if (wantsDense && !scratch.makeDense()) return reply.error(DAMAGED);
-  const max = ks.values.limits.hllSparseMaxBytes;
-  for (let i = 0; i < REGISTERS; i++) {
-    if (heights[i] === 0) continue;
-    if (scratch.raise(i, heights[i], max) === RAISE.damaged) return reply.error(DAMAGED);
-  }
+  scratch.raiseToUnion(union, ks.values.limits.hllSparseMaxBytes);
   storeScratch(ctx, 1, old);
   ctx.signalModified(1, STRING_EVENT.pfadd);
   if (ctx.heldCount > 1) ctx.effectValue(1);

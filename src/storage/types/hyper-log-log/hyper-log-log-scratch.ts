@@ -11,7 +11,8 @@ import {
   setEncoding,
   writeHeader,
 } from './hyper-log-log.ts';
-import { MAX_SPARSE_BYTES, RAISE, raiseToSparse, SparseEditor, writeEmptyBody } from './hyper-log-log-sparse.ts';
+import { MAX_SPARSE_BYTES, RAISE, SparseEditor, writeEmptyBody } from './hyper-log-log-sparse.ts';
+import { HyperLogLogUnion } from './hyper-log-log-union.ts';
 
 const CAPACITY_BYTES = MAX_SPARSE_BYTES + 16;
 
@@ -21,12 +22,14 @@ export class HyperLogLogScratch {
   readonly buf = Buffer.alloc(CAPACITY_BYTES);
   length = 0;
   private readonly editor = new SparseEditor();
-  private readonly heights = new Uint8Array(REGISTERS);
+  /** Holds the registers during the conversion to the dense encoding. */
+  private readonly converted = new HyperLogLogUnion();
 
   /** Resets the value to an empty, sparse one. */
   clear(): void {
     writeHeader(this.buf, 0, HLL_ENCODING.sparse);
     this.length = writeEmptyBody(this.buf);
+    this.editor.rewind();
   }
 
   /** Copies a value. Returns false if it is longer than any valid one. */
@@ -34,6 +37,7 @@ export class HyperLogLogScratch {
     if (end - start > MAX_SPARSE_BYTES) return false;
     bytes.copy(this.buf, 0, start, end);
     this.length = end - start;
+    this.editor.rewind();
     return true;
   }
 
@@ -61,14 +65,28 @@ export class HyperLogLogScratch {
   /** Changes the encoding to dense. Returns false if the value is damaged. */
   makeDense(): boolean {
     if (this.isDense) return true;
-    const { heights, buf } = this;
-    heights.fill(0);
-    if (!raiseToSparse(heights, buf, 0, this.length)) return false;
-    buf.fill(0, HEADER_BYTES, DENSE_BYTES);
-    setEncoding(buf, 0, HLL_ENCODING.dense);
-    this.length = DENSE_BYTES;
-    for (let i = 0; i < REGISTERS; i++) if (heights[i] > 0) setDenseRegister(buf, 0, i, heights[i]);
+    this.converted.clear();
+    if (!this.converted.addSparse(this.buf, 0, this.length)) return false;
+    this.copyRegisters(this.converted);
     return true;
+  }
+
+  /**
+   * Raises all registers to those of a union that includes this value, and so has validated it. As in Redis, the result
+   * is sparse only if all inputs are sparse and it never exceeds `maxSparseBytes` on the way.
+   */
+  raiseToUnion(union: HyperLogLogUnion, maxSparseBytes: number): void {
+    if (!union.hasDense) {
+      for (let i = union.nextUsed(0); i < REGISTERS && !this.isDense; i = union.nextUsed(i + 1))
+        this.raise(i, denseRegister(union.buf, 0, i), maxSparseBytes);
+    }
+    if (union.hasDense || this.isDense) this.copyRegisters(union);
+  }
+
+  private copyRegisters(union: HyperLogLogUnion): void {
+    union.buf.copy(this.buf, HEADER_BYTES, HEADER_BYTES);
+    setEncoding(this.buf, 0, HLL_ENCODING.dense);
+    this.length = DENSE_BYTES;
   }
 
   forgetCardinality(): void {

@@ -77,22 +77,6 @@ export class RunWalk {
 
 const walk = reused(new RunWalk());
 
-/**
- * Raises `heights` to the registers of the value buf[start, end), where these are higher. Returns false if the value is
- * damaged.
- */
-export function raiseToSparse(heights: Uint8Array, buf: Buffer, start: number, end: number): boolean {
-  walk.start(buf, start, end);
-  while (walk.next()) {
-    const behind = walk.first + walk.length;
-    if (behind > REGISTERS) return false;
-    for (let i = walk.first; walk.height > 0 && i < behind; i++) {
-      if (heights[i] < walk.height) heights[i] = walk.height;
-    }
-  }
-  return walk.isWhole();
-}
-
 /** Adds the registers of the value buf[start, end) to a histogram. Returns false if the value is damaged. */
 export function addSparse(histogram: HeightHistogram, buf: Buffer, start: number, end: number): boolean {
   walk.start(buf, start, end);
@@ -133,6 +117,18 @@ const parts = Buffer.alloc(8);
 export class SparseEditor {
   /** Bytes of the value after `raise`. */
   length = 0;
+  /**
+   * The offset and the first register of the run before the last one found. Edits never move its start, so the next
+   * search can resume there, and raising registers in ascending order takes one pass.
+   */
+  private previousAt = HEADER_BYTES;
+  private previousFirst = 0;
+
+  /** Makes the next search begin at the first run. Call it when the buffer gets another value. */
+  rewind(): void {
+    this.previousAt = HEADER_BYTES;
+    this.previousFirst = 0;
+  }
 
   /**
    * Raises register `index` to `height`. Returns one of RAISE. tooLong means that nothing changed, because the height
@@ -141,14 +137,7 @@ export class SparseEditor {
   raise(buf: Buffer, length: number, index: number, height: number, maxBytes: number): number {
     this.length = length;
     if (height > MAX_SPARSE_HEIGHT) return RAISE.tooLong;
-    walk.start(buf, 0, length);
-    let previous = HEADER_BYTES;
-    for (;;) {
-      const last = walk.at;
-      if (!walk.next()) return RAISE.damaged;
-      if (walk.first > 0) previous = last;
-      if (index < walk.first + walk.length) break;
-    }
+    if (!this.seek(buf, index)) return RAISE.damaged;
     if (walk.height >= height) return RAISE.kept;
     if (walk.length === 1 && walk.bytes === 1) {
       buf[walk.at] = heightRun(height, 1);
@@ -160,8 +149,26 @@ export class SparseEditor {
       parts.copy(buf, walk.at, 0, bytes);
       this.length = length + growth;
     }
-    this.mergeFrom(buf, previous);
+    this.mergeFrom(buf, this.previousAt);
     return RAISE.raised;
+  }
+
+  /** Moves `walk` to the run with register `index`. Returns false if the value is damaged. */
+  private seek(buf: Buffer, index: number): boolean {
+    walk.start(buf, 0, this.length);
+    walk.at = this.previousAt;
+    walk.first = this.previousFirst;
+    if (!walk.next()) return false;
+    if (walk.first > 0 && index < walk.first + walk.length) {
+      this.rewind();
+      return this.seek(buf, index);
+    }
+    while (index >= walk.first + walk.length) {
+      this.previousAt = walk.at;
+      this.previousFirst = walk.first;
+      if (!walk.next()) return false;
+    }
+    return true;
   }
 
   /** Splits the current run in `parts`: before the register, the register, after it. Returns their bytes. */

@@ -46,7 +46,8 @@ export class ElementRegister {
   }
 }
 
-function trailingZeros(word: number): number {
+/** Counts the zero bits below the lowest set bit of an int32, which must not be 0. */
+export function trailingZeros(word: number): number {
   return 31 - Math.clz32(word & -word);
 }
 
@@ -113,22 +114,6 @@ export function setDenseRegister(bytes: Uint8Array, start: number, index: number
   if (shift > 2) bytes[at + 1] = (bytes[at + 1] & ~(63 >> (8 - shift))) | (height >> (8 - shift));
 }
 
-/** Raises `heights` (a byte per register) to the registers of a dense value, where these are higher. */
-export function raiseToDense(heights: Uint8Array, bytes: Uint8Array, start: number): void {
-  let at = start + HEADER_BYTES;
-  for (let i = 0; i < REGISTERS; i += 4, at += 3) {
-    const four = bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16);
-    const a = four & 63;
-    const b = (four >> 6) & 63;
-    const c = (four >> 12) & 63;
-    const d = four >> 18;
-    if (a > heights[i]) heights[i] = a;
-    if (b > heights[i + 1]) heights[i + 1] = b;
-    if (c > heights[i + 2]) heights[i + 2] = c;
-    if (d > heights[i + 3]) heights[i + 3] = d;
-  }
-}
-
 // ---- the estimate
 
 /** Number of registers per height. */
@@ -149,11 +134,6 @@ export class HeightHistogram {
       registers[(four >> 12) & 63]++;
       registers[four >> 18]++;
     }
-  }
-
-  addHeights(heights: Uint8Array): void {
-    const { registers } = this;
-    for (let i = 0; i < REGISTERS; i++) registers[heights[i] & 63]++;
   }
 
   /**

@@ -15,9 +15,9 @@ import {
   addSparse,
   RAISE,
   RunWalk,
-  raiseToSparse,
   sparseRegister,
 } from '../../../../../src/storage/types/hyper-log-log/hyper-log-log-sparse.ts';
+import { HyperLogLogUnion } from '../../../../../src/storage/types/hyper-log-log/hyper-log-log-union.ts';
 import { MurmurHash64 } from '../../../../../src/storage/types/hyper-log-log/murmur-hash.ts';
 
 const SEED = 0xadc83b19;
@@ -68,8 +68,26 @@ test("an element's register is 14 bits of its hash, and its height is 1 + the ze
 function heightsOf(scratch: HyperLogLogScratch): Uint8Array {
   const heights = new Uint8Array(REGISTERS);
   if (scratch.isDense) for (let i = 0; i < REGISTERS; i++) heights[i] = denseRegister(scratch.buf, 0, i);
-  else expect(raiseToSparse(heights, scratch.buf, 0, scratch.length)).toBe(true);
+  else {
+    const walk = new RunWalk();
+    walk.start(scratch.buf, 0, scratch.length);
+    while (walk.next()) heights.fill(walk.height, walk.first, walk.first + walk.length);
+    expect(walk.isWhole()).toBe(true);
+  }
   return heights;
+}
+
+function histogramOf(heights: Uint8Array): HeightHistogram {
+  const histogram = new HeightHistogram();
+  for (const height of heights) histogram.registers[height]++;
+  return histogram;
+}
+
+/** Adds a value to a union from an unaligned offset, with no byte after its end. */
+function addTo(union: HyperLogLogUnion, value: HyperLogLogScratch): void {
+  const buf = Buffer.concat([Buffer.alloc(3, 0xff), value.buf.subarray(0, value.length)]);
+  if (value.isDense) union.addDense(new DataView(buf.buffer, buf.byteOffset, buf.length), buf, 3);
+  else expect(union.addSparse(buf, 3, buf.length)).toBe(true);
 }
 
 describe('registers', () => {
@@ -77,7 +95,7 @@ describe('registers', () => {
   const index = fc.oneof(
     fc.integer({ min: 100, max: 130 }),
     fc.integer({ min: 0, max: REGISTERS - 1 }),
-    fc.constant(0),
+    fc.constantFrom(0, REGISTERS - 1),
   );
   const height = fc.oneof(
     { weight: 20, arbitrary: fc.integer({ min: 1, max: 3 }) },
@@ -106,13 +124,64 @@ describe('registers', () => {
           const histogram = new HeightHistogram();
           if (scratch.isDense) histogram.addDense(scratch.buf, 0);
           else addSparse(histogram, scratch.buf, 0, scratch.length);
-          const direct = new HeightHistogram();
-          direct.addHeights(model);
-          expect(histogram.registers).toEqual(direct.registers);
+          expect(histogram.registers).toEqual(histogramOf(model).registers);
         },
       ),
       { numRuns: 80 },
     );
+  });
+
+  test('a union has the estimate and the bytes that raising each register in order gives', () => {
+    const union = new HyperLogLogUnion();
+    const value = fc.tuple(fc.array(fc.tuple(index, height), { maxLength: 30 }), fc.constantFrom(0, 3000, 3000, 3000));
+    fc.assert(
+      fc.property(fc.array(value, { minLength: 1, maxLength: 4 }), fc.constantFrom(40, 3000), (inputs, maxBytes) => {
+        const model = new Uint8Array(REGISTERS);
+        union.clear();
+        const values = inputs.map(([raises, ownMaxBytes]) => {
+          const scratch = new HyperLogLogScratch();
+          scratch.clear();
+          for (const [at, wanted] of raises) {
+            scratch.raise(at, wanted, ownMaxBytes);
+            model[at] = Math.max(model[at], wanted);
+          }
+          addTo(union, scratch);
+          return scratch;
+        });
+        expect(union.cardinality()).toBe(histogramOf(model).cardinality());
+        const [target] = values;
+        const expected = new HyperLogLogScratch();
+        expected.load(target.buf, 0, target.length);
+        if (values.some((one) => one.isDense)) expected.makeDense();
+        for (let i = 0; i < REGISTERS; i++) {
+          if (model[i] === 0) continue;
+          // Loading the value again makes each search begin at the first run.
+          expected.load(expected.buf, 0, expected.length);
+          expected.raise(i, model[i], maxBytes);
+        }
+        target.raiseToUnion(union, maxBytes);
+        expect(target.buf.compare(expected.buf, 0, expected.length, 0, target.length)).toBe(0);
+      }),
+    );
+  });
+
+  test('a dense union has the maximum of every pair of heights, at each of the 16 bit offsets', () => {
+    const union = new HyperLogLogUnion();
+    const [a, b] = [new HyperLogLogScratch(), new HyperLogLogScratch()];
+    for (let shift = 0; shift < 16; shift++) {
+      for (const one of [a, b, union]) one.clear();
+      const model = new Uint8Array(REGISTERS);
+      for (let i = 0; i < REGISTERS; i++) {
+        // An odd factor permutes the 4096 pairs, so that neighbours differ in both heights.
+        const pair = ((i + shift) * 1237) & 4095;
+        a.raise(i, pair & 63, 0);
+        b.raise(i, pair >> 6, 0);
+        model[i] = Math.max(pair & 63, pair >> 6);
+      }
+      addTo(union, a);
+      addTo(union, b);
+      expect(model.findIndex((max, i) => denseRegister(union.buf, 0, i) !== max)).toBe(-1);
+    }
   });
 
   test('equal neighbours become one run of up to four', () => {
@@ -141,11 +210,10 @@ describe('registers', () => {
 
   test('corrupt runs are detected', () => {
     const scratch = new HyperLogLogScratch();
-    const heights = new Uint8Array(REGISTERS);
     const damaged = (change: () => void) => {
       scratch.clear();
       change();
-      const isSound = raiseToSparse(heights, scratch.buf, 0, scratch.length);
+      const isSound = new HyperLogLogUnion().addSparse(scratch.buf, 0, scratch.length);
       expect(addSparse(new HeightHistogram(), scratch.buf, 0, scratch.length)).toBe(isSound);
       return !isSound;
     };
@@ -170,9 +238,7 @@ test('estimates are within 3%, and can be cached', () => {
     place.locate(bytes, 0, bytes.length);
     scratch.raise(place.index, place.height, 3000);
     if (i !== 10 && i % 5000 !== 0) continue;
-    histogram.clear();
-    histogram.addHeights(heightsOf(scratch));
-    expect(Math.abs(histogram.cardinality() - i)).toBeLessThanOrEqual(i * 0.03);
+    expect(Math.abs(histogramOf(heightsOf(scratch)).cardinality() - i)).toBeLessThanOrEqual(i * 0.03);
   }
   histogram.clear();
   histogram.registers[0] = REGISTERS;
