@@ -44,7 +44,7 @@ export function bitcount(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const total = ((ks.vEnd - ks.vStart) * 8) / unitBits;
   const first = fromStart(from, total);
   const last = Math.min(fromStart(to, total), total - 1);
-  reply.integer(countBits(ks.vBuf, ks.vStart, first * unitBits, (last + 1) * unitBits - 1));
+  reply.integer(countBits(ks.vView, ks.vStart, first * unitBits, (last + 1) * unitBits - 1));
 }
 
 export function bitpos(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

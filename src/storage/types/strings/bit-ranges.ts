@@ -1,101 +1,84 @@
 /**
  * Counts and finds bits in ranges of bytes. Bit 0 is the most significant bit of the first byte, as in Redis bitmaps.
- *
- * Copies long ranges piece by piece into one aligned block of words: unaligned sources are copied as fast as aligned
- * ones.
  */
-const PIECE_BYTES = 16384;
-/** Shorter ranges are read byte by byte: a call to copy costs as much. */
-const SHORT_BYTES = 48;
 
-const words = new Int32Array(PIECE_BYTES >> 2);
-const bytes = Buffer.from(words.buffer);
+/** The lengths of the blocks that `firstOther` skips by native comparisons: first long blocks, then short ones. */
+const LONG_BLOCK_BYTES = 16384;
+const SHORT_BLOCK_BYTES = 1024;
+/** A loop over this many bytes costs as much as one native call. */
+const LOOP_BYTES = 48;
 
-/** The number of set bits of each byte value. */
-const ONES = Uint8Array.from({ length: 256 }, (_, byte) => {
-  let count = 0;
-  for (let rest = byte; rest !== 0; rest &= rest - 1) count++;
-  return count;
-});
+const ZEROS = Buffer.alloc(LONG_BLOCK_BYTES);
+const ALL_ONES = Buffer.alloc(LONG_BLOCK_BYTES, 0xff);
 
-/** Copies a piece into `words`, padded to a multiple of four words; returns the number of words. */
-function loadPiece(buf: Buffer, start: number, length: number, padding: number): number {
-  buf.copy(bytes, 0, start, start + length);
-  const padded = (length + 15) & ~15;
-  if (padded !== length) bytes.fill(padding, length, padded);
-  return padded >> 2;
+/** Counts the set bits of an int32. */
+function popcount(word: number): number {
+  const pairs = (word - ((word >>> 1) & 0x55555555)) | 0;
+  const nibbles = ((pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333)) | 0;
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
+}
+
+/** Returns the carry of adding three words bit by bit: the bits that are set in at least two of them. */
+function carry(a: number, b: number, c: number): number {
+  return (a & b) | ((a ^ b) & c);
 }
 
 /**
- * Counts the set bits in words[0, count), where count is a multiple of four. Four words are summed together: no byte of
- * the sum overflows.
+ * Counts the set bits in the bytes [start, end) by the Harley-Seal method: carry-save adders sum each bit position in
+ * `ones` and `twos`, so four words need only one popcount.
  */
-function onesInWords(count: number): number {
+function onesInBytes(view: DataView, start: number, end: number): number {
   let ones = 0;
-  for (let i = 0; i < count; i += 4) {
-    let a = words[i];
-    let b = words[i + 1];
-    let c = words[i + 2];
-    let d = words[i + 3];
-    a -= (a >>> 1) & 0x55555555;
-    b -= (b >>> 1) & 0x55555555;
-    c -= (c >>> 1) & 0x55555555;
-    d -= (d >>> 1) & 0x55555555;
-    a = (a & 0x33333333) + ((a >>> 2) & 0x33333333) + (b & 0x33333333) + ((b >>> 2) & 0x33333333);
-    c = (c & 0x33333333) + ((c >>> 2) & 0x33333333) + (d & 0x33333333) + ((d >>> 2) & 0x33333333);
-    const sums = (a & 0x0f0f0f0f) + ((a >>> 4) & 0x0f0f0f0f) + (c & 0x0f0f0f0f) + ((c >>> 4) & 0x0f0f0f0f);
-    ones += Math.imul(sums, 0x01010101) >>> 24;
+  let twos = 0;
+  let fourCount = 0;
+  let at = start;
+  for (; at <= end - 16; at += 16) {
+    const a = view.getInt32(at, true);
+    const b = view.getInt32(at + 4, true);
+    const c = view.getInt32(at + 8, true);
+    const d = view.getInt32(at + 12, true);
+    const firstCarry = carry(a, b, ones);
+    ones ^= a ^ b;
+    const secondCarry = carry(c, d, ones);
+    ones ^= c ^ d;
+    fourCount += popcount(carry(firstCarry, secondCarry, twos));
+    twos ^= firstCarry ^ secondCarry;
   }
-  return ones;
+  let count = 4 * fourCount + 2 * popcount(twos) + popcount(ones);
+  for (; at < end; at++) count += popcount(view.getUint8(at));
+  return count;
 }
 
-/** Counts the set bits in the bytes buf[start, end). */
-function onesInBytes(buf: Buffer, start: number, end: number): number {
-  let ones = 0;
-  if (end - start <= SHORT_BYTES) {
-    for (let i = start; i < end; i++) ones += ONES[buf[i]];
-    return ones;
-  }
-  for (let at = start; at < end; at += PIECE_BYTES) {
-    ones += onesInWords(loadPiece(buf, at, Math.min(PIECE_BYTES, end - at), 0));
-  }
-  return ones;
-}
-
-/** Counts the set bits among the bits `firstBit` to `lastBit` (both included, counted from buf[start]). */
-export function countBits(buf: Buffer, start: number, firstBit: number, lastBit: number): number {
+/** Counts the set bits among the bits `firstBit` to `lastBit` (both included, counted from byte `start`). */
+export function countBits(view: DataView, start: number, firstBit: number, lastBit: number): number {
   if (firstBit > lastBit) return 0;
   const first = start + Math.floor(firstBit / 8);
   const last = start + Math.floor(lastBit / 8);
   const head = 0xff >> (firstBit & 7);
   const tail = (0xff00 >> ((lastBit & 7) + 1)) & 0xff;
-  if (first === last) return ONES[buf[first] & head & tail];
-  return ONES[buf[first] & head] + onesInBytes(buf, first + 1, last) + ONES[buf[last] & tail];
+  const firstByte = view.getUint8(first) & head;
+  if (first === last) return popcount(firstByte & tail);
+  return popcount(firstByte) + onesInBytes(view, first + 1, last) + popcount(view.getUint8(last) & tail);
 }
 
-/** Comparing whole pieces with these is four times as fast as a loop over words. */
-const ZEROS = Buffer.alloc(PIECE_BYTES);
-const ALL_ONES = Buffer.alloc(PIECE_BYTES, 0xff);
+/** Returns the start of the first block of buf[start, end) that differs from `pattern`, or `end`. */
+function skipBlocks(buf: Buffer, start: number, end: number, pattern: Buffer, blockBytes: number): number {
+  for (let at = start; at < end; at += blockBytes) {
+    const length = Math.min(blockBytes, end - at);
+    if (buf.compare(pattern, 0, length, at, at + length) !== 0) return at;
+  }
+  return end;
+}
 
 /** Returns the index of the first byte of buf[start, end) that is not `skipped` (0 or 255), or `end`. */
 function firstOther(buf: Buffer, start: number, end: number, skipped: number): number {
-  const shortEnd = Math.min(end, start + SHORT_BYTES);
+  const shortEnd = Math.min(end, start + LOOP_BYTES);
   for (let i = start; i < shortEnd; i++) if (buf[i] !== skipped) return i;
-  const skippedWord = skipped === 0 ? 0 : -1;
-  const skippedPiece = skipped === 0 ? ZEROS : ALL_ONES;
-  let at = shortEnd;
-  while (at + PIECE_BYTES <= end && buf.compare(skippedPiece, 0, PIECE_BYTES, at, at + PIECE_BYTES) === 0)
-    at += PIECE_BYTES;
-  for (; at < end; at += PIECE_BYTES) {
-    const length = Math.min(PIECE_BYTES, end - at);
-    const count = loadPiece(buf, at, length, skipped);
-    let i = 0;
-    while (i < count && words[i] === skippedWord) i++;
-    if (i === count) continue;
-    for (i <<= 2; bytes[i] === skipped; ) i++;
-    return at + i;
-  }
-  return end;
+  const pattern = skipped === 0 ? ZEROS : ALL_ONES;
+  let at = skipBlocks(buf, shortEnd, end, pattern, LONG_BLOCK_BYTES);
+  at = skipBlocks(buf, at, end, pattern, SHORT_BLOCK_BYTES);
+  while (at < end && buf[at] === skipped) at++;
+  return at;
 }
 
 /**
