@@ -1,4 +1,4 @@
-/** BITOP. The journal gets the result, because the sources may be in other shards (rule "closed records"). */
+/** BITOP. */
 
 import { newBuffer } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -64,6 +64,14 @@ function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
   return true;
 }
 
+/**
+ * Returns true if the result must be recorded in place of the command (rule "closed records"): a source may be in
+ * another shard or missing from the journal, or Redis 7 does not know the operation.
+ */
+function needsResultRecord(ctx: CommandContext, operation: BitOperation): boolean {
+  return ctx.heldCount > 1 || ctx.rules?.hasNone === true || operation > BIT_OPERATION.not;
+}
+
 export function bitop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const operation = operationArgument(args, reply);
   if (operation === null || !readSources(ctx, args, reply)) return;
@@ -72,15 +80,13 @@ export function bitop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if (length > 0 && !reserveFor(ctx, length, reply)) return;
   if (length > 0) {
     const result = length <= buffer.length ? buffer : newBuffer(length);
-    if (!reserveRecord(ctx, ctx.ks, 1, length, reply)) return;
+    const recordsResult = needsResultRecord(ctx, operation);
+    if (recordsResult && !reserveRecord(ctx, ctx.ks, 1, length, reply)) return;
     combineBits(operation, sources, result, length);
     signalOverwrite(ctx, 2, replacedType(ctx.ks, h), TYPE_STRING);
     storeBytes(ctx, 2, result, length, NO_EXPIRY, h, true);
     ctx.signalModified(2, STRING_EVENT.set);
-    const effect = ctx.effect(2, 3);
-    effect.argText('SET');
-    effect.arg(args.buf, args.starts[2], args.ends[2]);
-    effect.arg(result, 0, length);
+    if (recordsResult) ctx.effectValue(2);
   } else if (h !== 0) {
     removeKey(ctx, 2, h);
   }

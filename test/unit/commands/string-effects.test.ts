@@ -94,7 +94,7 @@ describe('what string commands journal', () => {
     expect(effectsOf(server, 'INCRBYFLOAT', 'k', 'x')).toEqual([]);
   });
 
-  it('BITOP: its result, in the shard of its destination', () => {
+  it('BITOP: itself within one shard if Redis 7 has the operation, otherwise its result', () => {
     const server = new InProcess({ shards: 4 });
     const [a, b, to] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b'), keyInShard(server, 2, 'to')];
     server.run('SET', a, 'abc');
@@ -102,9 +102,15 @@ describe('what string commands journal', () => {
     server.effects();
     server.run('BITOP', 'OR', to, a, b);
     server.run('BITOP', 'AND', a, a, a);
+    server.run('BITOP', 'ANDOR', a, a, a);
     server.run('BITOP', 'AND', to, 'nokey');
     server.run('BITOP', 'AND', to, 'nokey');
-    expect(server.effects()).toEqual([`2 0 SET ${to} abc`, `0 0 SET ${a} abc`, `2 0 DEL ${to}`]);
+    expect(server.effects()).toEqual([
+      `2 0 SET ${to} abc`,
+      `0 0 BITOP AND ${a} ${a} ${a}`,
+      `0 0 SET ${a} abc`,
+      `2 0 DEL ${to}`,
+    ]);
   });
 
   it.each(['MSET', 'MSETNX'])('%s across shards: each shard journals its own pairs', (command) => {

@@ -33,7 +33,8 @@ beforeAll(() => {
 });
 
 test.each([
-  ['BITOP', 'NOT', near, string],
+  ['BITOP', 'NOT', far, string],
+  ['BITOP', 'ONE', near, string],
   ['SUNIONSTORE', far, set],
   ['ZUNIONSTORE', far, 1, sorted],
   ['ZUNIONSTORE', near, 1, sorted, 'AGGREGATE', 'COUNT'],
