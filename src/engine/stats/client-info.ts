@@ -56,6 +56,17 @@ export interface ClientInfo {
   commands: number;
 }
 
+/** The numbers of INFO clients. */
+export interface ClientSummary {
+  /** The number of connections, without replicas. */
+  connected: number;
+  blocked: number;
+  subscribers: number;
+  watching: number;
+  maxQueryBytes: number;
+  maxOutputBytes: number;
+}
+
 /** Memory of a connection, as in CLIENT LIST. */
 export interface ClientBuffers {
   /** Input that is not processed yet. */

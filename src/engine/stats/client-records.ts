@@ -33,7 +33,7 @@ import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/gro
 import { beginChange, endChange, fenceAfterWrite, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
-import type { ClientBuffers, ClientInfo, ClientOpening, ClientTexts } from './client-info.ts';
+import type { ClientBuffers, ClientInfo, ClientOpening, ClientSummary, ClientTexts } from './client-info.ts';
 
 export const RECORD_BYTES = 1088;
 const RECORD_WORDS = RECORD_BYTES / 4;
@@ -201,7 +201,6 @@ export class ClientRecords {
     const d = record * RECORD_DOUBLES;
     const i32 = this.i32;
     beginChange(i32, w + SEQUENCE);
-    i32[w + STATE] = STATE_OPEN;
     i32[w + WORKER] = this.worker;
     i32[w + KILL] = 0;
     i32[w + FLAGS] = opening.isUnixSocket ? CLIENT_FLAG.unixSocket : 0;
@@ -228,6 +227,8 @@ export class ClientRecords {
     this.writeText(record, 'libVersion', '');
     this.writeText(record, 'user', 'default');
     i32[w + USER] = 0;
+    // The state comes last, so that `summary` does not count the flags of the record's previous connection.
+    Atomics.store(i32, w + STATE, STATE_OPEN);
     endChange(i32, w + SEQUENCE);
     Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
     this.updateTotal(record);
@@ -566,6 +567,22 @@ export class ClientRecords {
       if (info !== null) result.push(info);
     }
     return result.sort((a, b) => a.id - b.id);
+  }
+
+  /** Summarizes the connections that `list` returns, without copying their records. */
+  summary(): ClientSummary {
+    const summary = { connected: 0, blocked: 0, subscribers: 0, watching: 0, maxQueryBytes: 0, maxOutputBytes: 0 };
+    for (const record of this.openRecords()) {
+      if (this.killWanted(record)) continue;
+      const flags = this.shownFlags(record);
+      if ((flags & CLIENT_FLAG.replica) === 0) summary.connected++;
+      if ((flags & CLIENT_FLAG.waiting) !== 0) summary.blocked++;
+      if ((flags & CLIENT_FLAG.subscriber) !== 0) summary.subscribers++;
+      if (this.i32[record * RECORD_WORDS + WATCHED] > 0) summary.watching++;
+      summary.maxQueryBytes = Math.max(summary.maxQueryBytes, this.f64[record * RECORD_DOUBLES + D_QUERY]);
+      summary.maxOutputBytes = Math.max(summary.maxOutputBytes, this.f64[record * RECORD_DOUBLES + D_OUTPUT]);
+    }
+    return summary;
   }
 
   /** Returns a consistent copy of a record, or null if the record is free. */

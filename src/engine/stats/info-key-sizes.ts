@@ -3,13 +3,15 @@
  * size of its class.
  */
 
-import { SIZE_CLASSES } from '../../storage/keyspace/key-sizes.ts';
+import { SIZE_CLASSES, SIZED_TYPES } from '../../storage/keyspace/key-sizes.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoSpace } from './info-source.ts';
 
 /** The index is the number of the type. */
 const NAMES = ['strings_sizes', 'lists_items', 'sets_items', 'zsets_items', 'hashes_items'];
 const UNITS = ['', 'K', 'M', 'G'];
+
+const totals = new Float64Array(SIZED_TYPES * SIZE_CLASSES);
 
 function leastSize(sizeClass: number): string {
   const power = sizeClass - 1;
@@ -21,11 +23,12 @@ export function addKeySizes(spaces: readonly InfoSpace[], databases: number, fie
   for (let db = 0; db < databases; db++) {
     const filled = spaces.filter((ks) => ks.root(db) !== 0);
     if (filled.length === 0) continue;
+    totals.fill(0);
+    for (const { sizes } of filled) sizes.addTo(totals, db);
     for (const [type, name] of NAMES.entries()) {
       const classes: string[] = [];
       for (let sizeClass = 0; sizeClass < SIZE_CLASSES; sizeClass++) {
-        let keys = 0;
-        for (const { sizes } of filled) keys += sizes.count(db, type, sizeClass);
+        const keys = totals[type * SIZE_CLASSES + sizeClass];
         if (keys !== 0) classes.push(`${leastSize(sizeClass)}=${keys}`);
       }
       if (classes.length > 0) fields.add(`db${db}_distrib_${name}`, classes.join(','));

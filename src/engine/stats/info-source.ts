@@ -35,7 +35,7 @@ export interface InfoSpace {
   /** The number of hashes that have fields with an expiry time. */
   readonly fieldExpiries: { count(db: number): number };
   /** The number of keys by type and size. */
-  readonly sizes: { count(db: number, type: number, sizeClass: number): number };
+  readonly sizes: { addTo(totals: Float64Array, db: number): void };
   /** Large values are freed in steps. */
   readonly values: { readonly objectsPending: number; readonly objectsFreed: number };
   /** Bytes of the keys of each memory rule. */

@@ -9,7 +9,6 @@ import { supervisorOf } from '../../config/supervisor-of.ts';
 import { SKEIN_VERSION } from '../../config/version.ts';
 import { pageDiscarder } from '../../env/page-advice.ts';
 import { POLICY_NAMES } from '../../storage/journal/journal-memory.ts';
-import { CLIENT_FLAG } from './client-records.ts';
 import { healthSection } from './health.ts';
 import { InfoFields } from './info-fields.ts';
 import { addKeySizes } from './info-key-sizes.ts';
@@ -23,6 +22,12 @@ import type { CounterName } from './server-counters.ts';
 import { addDiskWaitFields } from './slow-disk.ts';
 
 const SECONDS_PER_DAY = 86_400;
+let machine: { readonly system: string; readonly memoryBytes: number } | undefined;
+
+/** Returns the facts about the machine. As in Redis, they are read only once, because that takes system calls. */
+function machineFacts(): NonNullable<typeof machine> {
+  return (machine ??= { system: `${os.type()} ${os.release()} ${os.machine()}`, memoryBytes: os.totalmem() });
+}
 
 /**
  * Says for each shard whether the client's node counts its keys. It is null if the client has connected to no node's
@@ -60,7 +65,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('redis_version', source.settings.text('redis-version'));
   fields.add('skein_version', SKEIN_VERSION);
   fields.add('redis_mode', modeName(source, counted !== null));
-  fields.add('os', `${os.type()} ${os.release()} ${os.machine()}`);
+  fields.add('os', machineFacts().system);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
   fields.add('process_id', source.pid);
@@ -93,18 +98,18 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
 }
 
 function clients(source: InfoSource, fields: InfoFields): void {
-  const infos = source.clients.list();
-  fields.add('connected_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.replica) === 0).length);
+  const summary = source.clients.summary();
+  fields.add('connected_clients', summary.connected);
   fields.add('cluster_connections', source.peerLinks?.linkCount ?? 0);
   fields.add('maxclients', source.settings.number('maxclients'));
-  fields.add('client_recent_max_input_buffer', Math.max(0, ...infos.map((info) => info.queryBytes)));
-  fields.add('client_recent_max_output_buffer', Math.max(0, ...infos.map((info) => info.outputBytes)));
-  fields.add('blocked_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.waiting) !== 0).length);
+  fields.add('client_recent_max_input_buffer', summary.maxQueryBytes);
+  fields.add('client_recent_max_output_buffer', summary.maxOutputBytes);
+  fields.add('blocked_clients', summary.blocked);
   fields.add('total_blocking_keys', source.blocked.keyCount());
   fields.add('total_blocking_keys_on_nokey', source.blocked.endCount());
   fields.add('tracking_clients', source.pushes.trackingClients());
-  fields.add('pubsub_clients', infos.filter((info) => (info.flags & CLIENT_FLAG.subscriber) !== 0).length);
-  fields.add('watching_clients', infos.filter((info) => info.watched > 0).length);
+  fields.add('pubsub_clients', summary.subscribers);
+  fields.add('watching_clients', summary.watching);
   fields.add('total_watched_keys', source.watches.keyCount());
   const pause = source.pauseState();
   fields.add('paused_reason', pause.endMs === 0 ? 'none' : 'client_pause');
@@ -154,7 +159,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('used_memory_vm_total', heapBytes);
   fields.add('used_memory_functions', libraryBytes);
   fields.bytes('used_memory_scripts', scriptBytes + libraryBytes);
-  fields.bytes('total_system_memory', os.totalmem());
+  fields.bytes('total_system_memory', machineFacts().memoryBytes);
   fields.bytes('maxmemory', source.settings.number('maxmemory'));
   fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
   memoryRules(source, fields);
@@ -428,11 +433,13 @@ function keysizes(source: InfoSource, fields: InfoFields, _commands: unknown, co
 function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, counted: Counted): void {
   const spaces = countedSpaces(source, counted);
   for (let db = 0; db < source.databases; db++) {
-    const keys = sum(spaces, (space) => space.count(db));
+    let keys = 0;
+    for (const space of spaces) keys += space.count(db);
+    if (keys <= 0) continue;
     const expires = sum(spaces, (space) => space.expiries.count(db));
     const subexpiry = sum(spaces, (space) => space.fieldExpiries.count(db));
     const line = `keys=${keys},expires=${expires},avg_ttl=${source.averageTtl(db)},subexpiry=${subexpiry}`;
-    if (keys > 0) fields.add(`db${db}`, line);
+    fields.add(`db${db}`, line);
   }
 }
 

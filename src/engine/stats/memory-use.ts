@@ -47,9 +47,9 @@ export class MemoryUse {
   readonly usedBytes: number;
 
   constructor(source: Pick<InfoSource, 'spaces' | 'journals' | 'replication' | 'usedBytes'>) {
-    for (const arena of source.spaces.flatMap(({ arena, index }) => (index ? [arena, index.arena] : [arena]))) {
-      this.dataBytes += arena.liveBytes();
-      this.slabFreeBytes += arena.usedPageBytes();
+    for (const { arena, index } of source.spaces) {
+      this.dataBytes += arena.liveBytes() + (index?.arena.liveBytes() ?? 0);
+      this.slabFreeBytes += arena.usedPageBytes() + (index?.arena.usedPageBytes() ?? 0);
     }
     this.slabFreeBytes = Math.max(this.slabFreeBytes - this.dataBytes, 0);
     let pageBytes = 0;

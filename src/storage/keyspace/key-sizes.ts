@@ -51,6 +51,12 @@ export class KeySizes {
     return this.counts[db * DATABASE_WORDS + type * SIZE_CLASSES + sizeClass];
   }
 
+  /** Adds the counts of a database to `totals`, at index type * SIZE_CLASSES + class. It needs no latch. */
+  addTo(totals: Float64Array, db: number): void {
+    const { counts } = this;
+    for (let i = 0, at = db * DATABASE_WORDS; i < DATABASE_WORDS; i++, at++) totals[i] += counts[at];
+  }
+
   /** Counts a key that comes (`keys` 1) or goes (-1). */
   add(db: number, type: number, sizeClass: number, keys: number): void {
     if (type >= SIZED_TYPES) return;

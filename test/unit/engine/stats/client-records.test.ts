@@ -66,6 +66,26 @@ describe('client records', () => {
     expect(() => own.close(record)).toThrow('not open');
   });
 
+  it('summarizes the connections that are open and not being killed', () => {
+    const records = new ClientRecords(createClientRecords(1, 8), 0);
+    const [closed, killed, replica, subscriber, blocked] = [1, 2, 3, 4, 5].map((id) => records.open(opening(id)));
+    for (const record of [closed, killed, subscriber]) records.setFlag(record, CLIENT_FLAG.subscriber, true);
+    records.setFlag(replica, CLIENT_FLAG.replica, true);
+    records.setFlag(blocked, CLIENT_FLAG.waiting, true);
+    records.buffers(replica, { queryBytes: 1, queryFreeBytes: 0, argumentBytes: 0, outputBytes: 20 });
+    records.buffers(blocked, { queryBytes: 10, queryFreeBytes: 0, argumentBytes: 0, outputBytes: 2 });
+    records.close(closed);
+    records.kill(killed, 2);
+    expect(records.summary()).toEqual({
+      connected: 2,
+      blocked: 1,
+      subscribers: 1,
+      watching: 0,
+      maxQueryBytes: 10,
+      maxOutputBytes: 20,
+    });
+  });
+
   it('marks the largest connections for eviction until the rest fit', () => {
     const memory = createClientRecords(2, 8);
     const workers = [new ClientRecords(memory, 0), new ClientRecords(memory, 1)];
