@@ -143,7 +143,10 @@ export function lpos(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   let skip = Math.abs(options.rank) - 1;
   let more = lists.seek(backwards ? -1 : 0);
   for (let compared = 0; more && compared < max && found < wanted; compared++) {
-    if (lists.equals(buf, starts[2], ends[2]) && skip-- <= 0) {
+    const skipped = lists.search(backwards, max - compared, buf, starts[2], ends[2]);
+    if (skipped < 0) break;
+    compared += skipped;
+    if (skip-- <= 0) {
       reply.integer(backwards ? length - 1 - compared : compared);
       found++;
     }

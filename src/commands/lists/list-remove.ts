@@ -171,13 +171,9 @@ function removeBackwards(ctx: CommandContext, args: Args, wanted: number): numbe
   const { buf, starts, ends } = args;
   let removed = 0;
   let more = lists.seek(-1);
-  while (more && removed < wanted) {
-    if (lists.equals(buf, starts[3], ends[3])) {
-      more = lists.removeBackwards();
-      removed++;
-    } else {
-      more = lists.prev();
-    }
+  while (more && removed < wanted && lists.search(true, Number.POSITIVE_INFINITY, buf, starts[3], ends[3]) >= 0) {
+    more = lists.removeBackwards();
+    removed++;
   }
   return removed;
 }

@@ -5,7 +5,7 @@
  * Registers are valid until the list changes.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { backBytes, elementBytes } from './compact-element.ts';
+import { backBytes, elementBytes, sameBytes } from './compact-element.ts';
 
 const TWO_32 = 4294967296;
 const ALL_BITS = 0xffffffff;
@@ -123,6 +123,19 @@ export class ElementReader {
   integerText(): string {
     if (Number.isSafeInteger(this.integer)) return String(this.integer);
     return BigInt.asIntN(64, (BigInt(this.high) << 32n) + BigInt(this.low)).toString();
+  }
+
+  /**
+   * Returns true if the last element equals bytes[start, end). `integer` is `parseInteger` of these bytes, which lets a
+   * search compare integer elements without printing them.
+   */
+  equals(bytes: Buffer, start: number, end: number, integer: number): boolean {
+    const length = end - start;
+    if (!this.isInteger)
+      return this.vEnd - this.vStart === length && sameBytes(this.buf, this.vStart, bytes, start, length);
+    if (Number.isSafeInteger(this.integer)) return this.integer === integer;
+    const text = this.integerText();
+    return text.length === length && text === bytes.toString('latin1', start, end);
   }
 
   skip(elements: number): void {

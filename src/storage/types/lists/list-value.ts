@@ -14,6 +14,7 @@
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.ts';
+import { parseInteger } from '../../../resp/numbers.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
 import type { SizeLimits } from '../size-limits.ts';
@@ -247,8 +248,28 @@ export class Lists implements ValueKind {
     this.list.read(this.node, this.at);
   }
 
-  equals(buf: Buffer, start: number, end: number): boolean {
-    return this.list.equals(this.node, this.at, buf, start, end);
+  /**
+   * Moves the cursor to the nearest element that equals buf[start, end), comparing at most `max` elements from the
+   * cursor on. Returns the number of elements skipped, or -1 without a match; the cursor is then invalid.
+   */
+  search(backwards: boolean, max: number, buf: Buffer, start: number, end: number): number {
+    const { reader } = this;
+    const integer = parseInteger(buf, start, end);
+    let skipped = 0;
+    do {
+      const base = this.list.base(this.node);
+      reader.open(this.node >>> SEGMENT_SHIFT, base + this.at);
+      for (;;) {
+        if (skipped >= max) return -1;
+        this.at = reader.p - base;
+        reader.next();
+        if (reader.equals(buf, start, end, integer)) return skipped;
+        skipped++;
+        if (backwards ? this.at === FIRST_OFFSET : reader.atEnd()) break;
+        if (backwards) reader.back(2);
+      }
+    } while (backwards ? this.prev() : this.nextNode());
+    return -1;
   }
 
   /** Moves the cursor to the first element from here on that equals buf[start, end). Returns false if there is none. */

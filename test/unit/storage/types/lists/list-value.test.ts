@@ -109,6 +109,32 @@ function removeAndLook(lists: Lists, model: string[], index: number, isBackwards
 }
 
 describe('lists', () => {
+  test.each([-5, 3])('are searched like arrays in both directions, list-max-listpack-size %i', (limit) => {
+    const { lists } = fixture(limit);
+    const large = ['9007199254740991', '9007199254740992', '9007199254740993', '-9223372036854775808'];
+    const text = fc.constantFrom('', '0', '-0', '7', '07', '-300', 'x'.repeat(200), ...large);
+    const texts = fc.array(text, { minLength: 1, maxLength: 20, size: 'max' });
+    fc.assert(
+      fc.property(texts, text, fc.nat(), fc.nat(20), fc.boolean(), (model, wanted, at, max, backwards) => {
+        lists.create(0, 0, 0);
+        for (const one of model) {
+          lists.expect(1, one.length);
+          lists.push(false, Buffer.from(one), 0, one.length);
+        }
+        const from = at % model.length;
+        const ahead = backwards ? model.slice(0, from + 1).reverse() : model.slice(from);
+        const skipped = ahead.slice(0, max).indexOf(wanted);
+        lists.seek(from);
+        expect(lists.search(backwards, max, Buffer.from(wanted), 0, wanted.length)).toBe(skipped);
+        if (skipped < 0) return;
+        const cursor = [lists.node, lists.at];
+        lists.seek(backwards ? from - skipped : from + skipped);
+        expect(cursor).toEqual([lists.node, lists.at]);
+      }),
+      { numRuns: 300 },
+    );
+  });
+
   test.each([-2, -1, -5, 1, 3, 8, 0])('behave like arrays in both encodings, list-max-listpack-size %i', (limit) => {
     const { memory, arena, lists } = fixture(limit);
     fc.assert(
@@ -124,10 +150,10 @@ describe('lists', () => {
           const index = one.at % (model.length + 1);
           expect(lists.seek(index)).toBe(index < model.length);
           expect(lists.seek(-index - 1)).toBe(index < model.length);
-          if (index < model.length)
-            expect(lists.equals(Buffer.from(model.at(-index - 1)!, 'latin1'), 0, model.at(-index - 1)!.length)).toBe(
-              true,
-            );
+          if (index < model.length) {
+            const element = Buffer.from(model.at(-index - 1)!, 'latin1');
+            expect(lists.search(false, 1, element, 0, element.length)).toBe(0);
+          }
         }
         while (lists.releaseStep(lists.root, lists.encoding, 3));
         expect(arena.liveBytes()).toBe(before);
