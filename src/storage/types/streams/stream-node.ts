@@ -33,6 +33,8 @@ const SETTLED_SHIFT = 4;
 const ELEMENT_EXTRA_BYTES = 10;
 /** The maximum number of elements of an entry and a master entry together, besides names and values. */
 const FIXED_ELEMENTS = 10;
+/** An id is stored as two differences: milliseconds and sequence number. */
+const ID_ELEMENTS = 2;
 /** Counts below this need one byte in the list, even after adding one. */
 const SMALL_COUNT = 127;
 
@@ -214,6 +216,27 @@ export class StreamNodes extends CompactList {
   openEntries(node: number): void {
     this.openMaster(node);
     this.reader.skip(this.masterFields + 1);
+  }
+
+  /** Moves the reader from the start of an entry to the first entry that is not deleted, or to the end of the node. */
+  skipDeleted(): void {
+    const { reader } = this;
+    while (!reader.atEnd()) {
+      const flagsAt = reader.p;
+      const flags = reader.nextInteger();
+      if ((flags & DELETED) === 0) {
+        reader.p = flagsAt;
+        return;
+      }
+      reader.skip(ID_ELEMENTS);
+      this.skipFields(flags);
+    }
+  }
+
+  /** Moves the reader from the end of an entry's id to the next entry. */
+  skipFields(flags: number): void {
+    const { reader } = this;
+    reader.skip((flags & SAME_FIELDS) !== 0 ? this.masterFields + 1 : 2 * reader.nextInteger() + 1);
   }
 
   /** Adds to the counts of the node. The caller has called willChange. */

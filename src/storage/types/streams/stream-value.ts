@@ -25,7 +25,7 @@ import type { ValueKind } from '../value-kind.ts';
 import { StreamCursor } from './stream-cursor.ts';
 import { StreamGroups } from './stream-group.ts';
 import { IdOrder, StreamId } from './stream-id.ts';
-import { DELETED, type EntrySource, SAME_FIELDS, StreamNodes } from './stream-node.ts';
+import { DELETED, type EntrySource, StreamNodes } from './stream-node.ts';
 import type { NodeEntries } from './stream-node-check.ts';
 import { StreamProducers } from './stream-producers.ts';
 
@@ -355,6 +355,7 @@ export class Streams implements ValueKind {
     const nodesRoot = this.nodesOf(root);
     let left = this.length(root);
     let deleted = 0;
+    let knowsFirstId = false;
     while (tree.first(nodesRoot)) {
       if (way === TRIM.maxLength && left <= maxLength) break;
       const node = tree.entry();
@@ -372,12 +373,14 @@ export class Streams implements ValueKind {
       const some = this.trimNode(node, max, way === TRIM.minId ? minId : null);
       left -= some;
       deleted += some;
+      knowsFirstId = some < entries;
       break;
     }
     if (deleted === 0) return 0;
     this.arena.willChange(root);
     this.setLength(root, left);
-    this.recordFirst(root);
+    if (knowsFirstId) this.setId(root, STREAM_FIRST_ID, this.id);
+    else this.recordFirst(root);
     return deleted;
   }
 
@@ -403,6 +406,7 @@ export class Streams implements ValueKind {
 
   /**
    * Marks up to `max` entries of a node as deleted, the oldest first, and only those before `minId`. Returns how many.
+   * If the node has entries left, `this.id` is then the id of the first one.
    */
   private trimNode(node: number, max: number, minId: StreamId | null): number {
     const { arena, nodes, id } = this;
@@ -411,13 +415,12 @@ export class Streams implements ValueKind {
     let marked = 0;
     arena.willChange(node);
     nodes.openEntries(node);
-    while (marked < max && !reader.atEnd()) {
+    for (nodes.skipDeleted(); !reader.atEnd(); nodes.skipDeleted()) {
       const flagsAt = reader.p;
       const flags = reader.nextInteger();
       this.readId(node, id);
-      if (minId !== null && id.compare(minId) >= 0) break;
-      reader.skip((flags & SAME_FIELDS) !== 0 ? nodes.masterFields + 1 : 2 * reader.nextInteger() + 1);
-      if ((flags & DELETED) !== 0) continue;
+      if (marked >= max || (minId !== null && id.compare(minId) >= 0)) break;
+      nodes.skipFields(flags);
       u8[flagsAt] |= DELETED;
       marked++;
     }
