@@ -70,7 +70,7 @@ export function replyAll(ctx: CommandContext, parts: number, reply: ReplyWriter)
 }
 
 /** Replies with the elements of a compact list. Short strings, which most are, are parsed here for speed. */
-function replyList(hashes: Hashes, parts: number, reply: ReplyWriter): void {
+export function replyList(hashes: Hashes, parts: number, reply: ReplyWriter): void {
   const { list, root } = hashes;
   const { arena } = list;
   const segment = root >>> SEGMENT_SHIFT;

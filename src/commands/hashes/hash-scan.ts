@@ -6,6 +6,7 @@ import { afterEachServer } from '../../env/module-state.ts';
 import { TYPE_HASH } from '../../storage/keyspace/entry.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { openHash, replyValueAt } from './hash-access.ts';
+import { PART, replyList } from './hash-read.ts';
 
 const LIST = 0;
 let ctx: CommandContext;
@@ -21,6 +22,10 @@ export const HASH_WALK: MemberWalk = {
     return hashes.encoding === LIST;
   },
   replyAll(pattern, reply, namesOnly) {
+    if (pattern.isAll) {
+      replyList(hashes, namesOnly ? PART.field : PART.both, reply);
+      return hashes.liveFields() * (namesOnly ? 1 : 2);
+    }
     let replies = 0;
     for (hashes.rewind(); hashes.next(); ) replies += this.replyAt(hashes.at, pattern, reply, namesOnly);
     return replies;
