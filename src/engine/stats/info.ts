@@ -55,7 +55,8 @@ export interface InfoSection {
 function overheadBytes({ spaces }: InfoSource): number {
   let bytes = sum(spaces, slotIndexBytes);
   for (const space of spaces)
-    for (let db = 0; db < space.rootCount; db++) bytes += tableBytes(space, db) + space.expiries.bytes(db);
+    for (let db = 0; db < space.rootCount; db++)
+      if (space.root(db) !== 0) bytes += tableBytes(space, db) + space.expiries.bytes(db);
   return bytes;
 }
 
