@@ -16,7 +16,7 @@ import {
   ByteRanges,
   combineBits,
 } from '../../storage/types/strings/bit-operations.ts';
-import { isStringOrAbsent, removeKey, reserveFor, storeBytes } from '../strings/string-value.ts';
+import { effectBytes, isStringOrAbsent, removeKey, reserveFor, storeBytes } from '../strings/string-value.ts';
 
 const ONE_SOURCE = 'ERR BITOP NOT must be called with a single source key.';
 const FIRST_SOURCE = 3;
@@ -86,7 +86,7 @@ export function bitop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
     signalOverwrite(ctx, 2, replacedType(ctx.ks, h), TYPE_STRING);
     storeBytes(ctx, 2, result, length, NO_EXPIRY, h, true);
     ctx.signalModified(2, STRING_EVENT.set);
-    if (recordsResult) ctx.effectValue(2);
+    if (recordsResult) effectBytes(ctx, 2, result, length, NO_EXPIRY);
   } else if (h !== 0) {
     removeKey(ctx, 2, h);
   }

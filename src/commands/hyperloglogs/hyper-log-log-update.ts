@@ -7,7 +7,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { KEEP_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { KEEP_EXPIRY, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
@@ -29,7 +29,7 @@ import {
   sparseRegister,
 } from '../../storage/types/hyper-log-log/hyper-log-log-sparse.ts';
 import { HyperLogLogUnion } from '../../storage/types/hyper-log-log/hyper-log-log-union.ts';
-import { resize, storeBytes } from '../strings/string-value.ts';
+import { effectBytes, resize, storeBytes } from '../strings/string-value.ts';
 
 export const DAMAGED = 'INVALIDOBJ Corrupted HLL object detected';
 const NOT_HYPER_LOG_LOG = 'WRONGTYPE Key is not a valid HyperLogLog string value.';
@@ -200,8 +200,9 @@ export function pfmerge(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd)) return reply.error(DAMAGED);
   }
   scratch.raiseToUnion(union, ks.values.limits.hllSparseMaxBytes);
+  const expiry = old === 0 ? NO_EXPIRY : ks.expiryOf(old);
   storeScratch(ctx, 1, old);
   ctx.signalModified(1, STRING_EVENT.pfadd);
-  if (ctx.heldCount > 1) ctx.effectValue(1);
+  if (ctx.heldCount > 1) effectBytes(ctx, 1, scratch.buf, scratch.length, expiry);
   reply.ok();
 }

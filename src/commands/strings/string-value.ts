@@ -114,6 +114,21 @@ export function storeBytes(
   ctx.ks.setString(ctx.db, hash, buf, starts[keyArg], ends[keyArg], bytes, 0, length, expiry, old, raw);
 }
 
+/**
+ * Records what `storeBytes` has stored; `expiry` is unix ms or NO_EXPIRY. `ctx.effectValue` writes the same record, but
+ * V8 copies from shared to shared memory much more slowly than from private memory.
+ */
+export function effectBytes(ctx: CommandContext, keyArg: number, bytes: Buffer, length: number, expiry: number): void {
+  const { buf, starts, ends } = ctx.args;
+  const effect = ctx.effect(keyArg, expiry === NO_EXPIRY ? 3 : 5);
+  effect.argText('SET');
+  effect.arg(buf, starts[keyArg], ends[keyArg]);
+  effect.arg(bytes, 0, length);
+  if (expiry === NO_EXPIRY) return;
+  effect.argText('PXAT');
+  effect.argNumber(expiry);
+}
+
 /** Returns true if a string may have this many bytes, or false after an error reply. */
 export function lengthAllowed(ctx: CommandContext, valueBytes: number, reply: ReplyWriter): boolean {
   if (valueBytes <= ctx.maxBulkBytes) return true;

@@ -94,6 +94,15 @@ describe('what string commands journal', () => {
     expect(effectsOf(server, 'INCRBYFLOAT', 'k', 'x')).toEqual([]);
   });
 
+  it('PFMERGE across shards: its result, with the expiry time of its destination', () => {
+    const server = new InProcess({ shards: 2 });
+    const [from, to] = [keyInShard(server, 0, 'from'), keyInShard(server, 1, 'to')];
+    for (const key of [from, to]) server.run('PFADD', key, key);
+    server.run('PEXPIRE', to, 5000);
+    const record = new RegExp(`^SET ${to} HYLL.* PXAT ${server.nowMs + 5000}$`, 's');
+    expect(effectsOf(server, 'PFMERGE', to, from)).toEqual([expect.stringMatching(record)]);
+  });
+
   it('BITOP: itself within one shard if Redis 7 has the operation, otherwise its result', () => {
     const server = new InProcess({ shards: 4 });
     const [a, b, to] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b'), keyInShard(server, 2, 'to')];
