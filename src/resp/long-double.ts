@@ -9,7 +9,14 @@
  */
 import { bitLength, dropBits } from './binary-rounding.ts';
 
+const ZERO = 48;
+const MINUS = 45;
+const POINT = 46;
+/** A double holds any number of this many digits. */
+const EXACT_DIGITS = 15;
+
 const MANTISSA_BITS = 64;
+const MANTISSA_LIMIT = 1n << 64n;
 /** The exponent of the mantissa's last bit. */
 const MIN_EXPONENT = -16445;
 const MAX_EXPONENT = 16383 - 63;
@@ -59,6 +66,8 @@ const INFINITE = /^([+-]?)inf(?:inity)?$/i;
  */
 export function parseLongDouble(buf: Buffer, start: number, end: number): LongDouble | null {
   if (end - start > MAX_TEXT_BYTES) return null;
+  const plain = parsePlainDecimal(buf, start, end);
+  if (plain !== null) return plain;
   const text = buf.toString('latin1', start, end);
   const decimal = DECIMAL.exec(text);
   if (decimal !== null) return parseDecimal(decimal[1], decimal[2], decimal[3] ?? '', decimal[4] ?? '0');
@@ -68,16 +77,37 @@ export function parseLongDouble(buf: Buffer, start: number, end: number): LongDo
   return infinite === null ? null : infinity(infinite[1] === '-');
 }
 
+/** Parses up to 30 digits with an optional minus and point, without making strings. Returns null for other texts. */
+function parsePlainDecimal(buf: Buffer, start: number, end: number): LongDouble | null {
+  const negative = buf[start] === MINUS;
+  let head = 0;
+  let tail = 0;
+  let count = 0;
+  let point = -1;
+  for (let i = negative ? start + 1 : start; i < end; i++) {
+    const digit = buf[i] - ZERO;
+    if (buf[i] === POINT && point < 0) point = i;
+    else if (digit >>> 0 > 9 || ++count > 2 * EXACT_DIGITS) return null;
+    else if (count <= EXACT_DIGITS) head = head * 10 + digit;
+    else tail = tail * 10 + digit;
+  }
+  if (count === 0) return null;
+  const digits = count <= EXACT_DIGITS ? BigInt(head) : BigInt(head) * powerOfTen(count - EXACT_DIGITS) + BigInt(tail);
+  return fromDecimal(negative, digits, point < 0 ? 0 : point + 1 - end);
+}
+
 function infinity(negative: boolean): LongDouble {
   return { negative, mantissa: 0n, exponent: 0, range: 'infinite' };
 }
 
 function parseDecimal(sign: string, whole: string, fraction: string, exponentText: string): LongDouble | null {
   if (whole.length + fraction.length === 0) return null;
-  const negative = sign === '-';
-  const digits = BigInt(whole + fraction);
+  return fromDecimal(sign === '-', BigInt(whole + fraction), bounded(exponentText) - fraction.length);
+}
+
+/** Returns digits * 10^exponent, or null as in `inRange`. */
+function fromDecimal(negative: boolean, digits: bigint, exponent: number): LongDouble | null {
   if (digits === 0n) return { ...LONG_DOUBLE_ZERO, negative };
-  const exponent = bounded(exponentText) - fraction.length;
   if (exponent >= 0) return inRange(rounded(negative, digits * powerOfTen(exponent), 0, false));
   // The quotient needs all bits of the mantissa, and one more for rounding.
   const divisor = powerOfTen(-exponent);
@@ -116,7 +146,7 @@ function rounded(negative: boolean, n: bigint, exponent: number, inexact: boolea
   const drop = Math.max(bits - MANTISSA_BITS, MIN_EXPONENT - exponent);
   let mantissa = dropBits(n, drop, inexact);
   exponent += drop;
-  if (bitLength(mantissa) > MANTISSA_BITS) {
+  if (mantissa === MANTISSA_LIMIT) {
     mantissa >>= 1n;
     exponent++;
   }
@@ -168,9 +198,12 @@ export function formatLongDouble(value: LongDouble): string {
   const { mantissa, exponent } = value;
   if (exponent >= 0) return signed(value.negative, (mantissa << BigInt(exponent)).toString());
   const scaled = dropBits(mantissa * TEN_TO_DECIMALS, -exponent, false);
-  const whole = scaled / TEN_TO_DECIMALS;
-  const fraction = (scaled - whole * TEN_TO_DECIMALS).toString().padStart(DECIMALS, '0').replace(/0+$/, '');
-  return signed(value.negative, fraction === '' ? whole.toString() : whole.toString() + '.' + fraction);
+  const digits = scaled.toString().padStart(DECIMALS + 1, '0');
+  const point = digits.length - DECIMALS;
+  let end = digits.length;
+  while (end > point && digits[end - 1] === '0') end--;
+  const whole = digits.slice(0, point);
+  return signed(value.negative, end === point ? whole : whole + '.' + digits.slice(point, end));
 }
 
 function signed(negative: boolean, text: string): string {

@@ -1,10 +1,11 @@
 /** Parses numbers in arguments and formats numbers in replies. Accepts, refuses and writes exactly what Redis does. */
-import { bitLength, dropBits } from './binary-rounding.ts';
+import { bitLength, dropBits, productError } from './binary-rounding.ts';
 
 const ZERO = 48;
 const MINUS = 45;
 const PLUS = 43;
 const POINT = 46;
+const LETTER_E = 101;
 
 export const MIN_INT64 = -(2n ** 63n);
 export const MAX_INT64 = 2n ** 63n - 1n;
@@ -98,35 +99,69 @@ const POWERS_OF_TEN = [
  * "nan", and a finite number that overflows or rounds to zero.
  */
 export function parseFloatStrict(buf: Buffer, start: number, end: number): number {
-  let i = start;
-  if (i >= end) return Number.NaN;
-  const first = buf[i];
-  if (first === MINUS || first === PLUS) i++;
-  const negative = first === MINUS;
-  // Up to 15 digits with at most one point are exact, so only the division rounds. So are whole numbers below 2^53,
-  // such as times in microseconds.
-  let mantissa = 0;
-  let digits = 0;
+  if (start >= end) return Number.NaN;
+  const first = buf[start];
+  if (first === MINUS || first === PLUS) start++;
+  let value = parseDecimal(buf, start, end);
+  if (Number.isNaN(value))
+    value = isInf(buf, start, end) ? Infinity : parseFloatBody(buf.toString('latin1', start, end));
+  return first === MINUS ? -value : value;
+}
+
+/** A smaller whole number stays below 2^53 when one more digit is appended. */
+const MAX_HEAD = 9e14;
+const MAX_TAIL_DIGITS = 8;
+
+/**
+ * Parses an unsigned decimal number without allocating. Returns NaN if the general parser must decide: for other
+ * syntax, more than about 23 significant digits, a last digit outside 1 … 1e-22, or a near tie between two doubles.
+ */
+function parseDecimal(buf: Buffer, start: number, end: number): number {
+  // The digits are read in two parts, because a double holds each part exactly.
+  let head = 0;
+  let tail = 0;
+  let tailDigits = 0;
   let point = -1;
-  const bodyStart = i;
+  let i = start;
   for (; i < end; i++) {
     const digit = buf[i] - ZERO;
-    if (digit >>> 0 <= 9) {
-      mantissa = mantissa * 10 + digit;
-      digits++;
-    } else if (digit === POINT - ZERO && point < 0) {
+    if (digit >>> 0 > 9) {
+      if (digit !== POINT - ZERO || point >= 0) break;
       point = i;
-    } else {
-      break;
-    }
+    } else if (head < MAX_HEAD) head = head * 10 + digit;
+    else if (++tailDigits <= MAX_TAIL_DIGITS) tail = tail * 10 + digit;
+    else return Number.NaN;
   }
-  if (i === end && digits > 0 && (digits <= 15 || (point < 0 && Number.isSafeInteger(mantissa)))) {
-    const decimals = point < 0 ? 0 : end - 1 - point;
-    const value = mantissa / POWERS_OF_TEN[decimals];
-    return negative ? -value : value;
-  }
-  const value = isInf(buf, bodyStart, end) ? Infinity : parseFloatBody(buf.toString('latin1', bodyStart, end));
-  return negative ? -value : value;
+  if (i - start === (point < 0 ? 0 : 1)) return Number.NaN;
+  const decimals = (point < 0 ? 0 : i - 1 - point) - (i === end ? 0 : parseExponent(buf, i, end));
+  if (!(decimals >= 0 && decimals < POWERS_OF_TEN.length)) return Number.NaN;
+  const divisor = POWERS_OF_TEN[decimals | 0];
+  return tailDigits === 0 ? head / divisor : roundedQuotient(head, POWERS_OF_TEN[tailDigits], tail, divisor);
+}
+
+/** Parses an exponent as `formatDouble` writes it, such as "e+4" or "e-7". Returns NaN for any other text. */
+function parseExponent(buf: Buffer, start: number, end: number): number {
+  if (end - start < 3 || buf[start] !== LETTER_E) return Number.NaN;
+  const sign = buf[start + 1];
+  const size = parseInteger(buf, start + 2, end);
+  if (size < 0) return Number.NaN;
+  return sign === PLUS ? size : sign === MINUS ? -size : Number.NaN;
+}
+
+/** An upper bound for the relative error of two rounded operations, with a wide margin. */
+const CORRECTION_ERROR = 2 ** -48;
+
+/** Returns (head * scale + tail) / divisor, correctly rounded, or NaN if the quotient is too near to a tie. */
+function roundedQuotient(head: number, scale: number, tail: number, divisor: number): number {
+  // The dividend is exactly high + low, and the remainder of high / divisor is exact, too.
+  const high = head * scale;
+  const low = productError(head, scale) + tail;
+  const quotient = high / divisor;
+  const remainder = high - quotient * divisor - productError(quotient, divisor);
+  const correction = (remainder + low) / divisor;
+  // Ziv's rounding test: the result is certain if both ends of the error interval round to the same double.
+  const result = quotient + correction * (1 - CORRECTION_ERROR);
+  return result === quotient + correction * (1 + CORRECTION_ERROR) ? result : Number.NaN;
 }
 
 /** Recognizes "inf" without allocating, because ranges of scores often use it. */
@@ -255,6 +290,13 @@ export function formatDouble(x: number): string {
   // In this range String() and Redis agree.
   if (size >= 1e-3 && size < 1e4) return String(x);
   const sign = x < 0 ? '-' : '';
+  if (size >= 1e4 && size < WHOLE_LIMIT) {
+    // The number has a fraction, and String() finds its digits faster than toExponential().
+    const text = String(size);
+    const point = text.indexOf('.');
+    if (text.length - point <= 7) return sign + text;
+    return `${sign}${text[0]}.${text.slice(1, point)}${text.slice(point + 1)}e+${point - 1}`;
+  }
   const [mantissa, exponentText] = size.toExponential().split('e');
   const digits = mantissa.replace('.', '');
   return sign + layOut(digits, Number(exponentText), sign.length);
@@ -275,6 +317,41 @@ function layOut(digits: string, exponent: number, signLength: number): string {
   const shown = digits.slice(0, 18 - signLength);
   const fraction = shown.length > 1 ? '.' + shown.slice(1) : '';
   return shown[0] + fraction + 'e' + (exponent < 0 ? '-' : '+') + height;
+}
+
+/** The max number of bytes that `writeFixed17` uses: sign, 16 digits, point and decimals. */
+export const FIXED_17_BYTES = 35;
+
+/**
+ * Writes x (|x| < 2^53) at buf[pos] like printf("%.17f") in C, without trailing zeros. A number that rounds to zero
+ * gives "0". Returns the position after the text. The caller must have space for FIXED_17_BYTES.
+ */
+export function writeFixed17(buf: Uint8Array, pos: number, x: number): number {
+  const whole = Math.floor(Math.abs(x));
+  const fraction = Math.abs(x) - whole;
+  // The decimals are split into 8 high and 9 low digits, because a double cannot hold all 17.
+  const scaled = fraction * 1e17;
+  let high = Math.floor(scaled / 1e9);
+  let low = roundedSum(scaled - high * 1e9, productError(fraction, 1e17));
+  const carry = Math.floor(low / 1e9);
+  high += carry;
+  low -= carry * 1e9;
+  if (x < 0 && whole + high + low > 0) buf[pos++] = MINUS;
+  pos = writeInteger(buf, pos, whole);
+  if (high + low === 0) return pos;
+  buf[pos++] = POINT;
+  pos = writeDigits(buf, writeDigits(buf, pos, high | 0, 8), low | 0, 9);
+  while (buf[pos - 1] === ZERO) pos--;
+  return pos;
+}
+
+/** Rounds the exact sum a + b to a whole number, ties to even. Requires a = 0 or |b| <= |a| < 2^50. */
+function roundedSum(a: number, b: number): number {
+  const sum = a + b;
+  const below = Math.floor(sum);
+  if (sum !== below + 0.5) return sum < below + 0.5 ? below : below + 1;
+  const error = b - (sum - a);
+  return error > 0 || (error === 0 && below % 2 !== 0) ? below + 1 : below;
 }
 
 /** Formats like printf("%.17g") in C: enough digits to read the same double back, but rarely the fewest. */

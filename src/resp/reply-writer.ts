@@ -172,6 +172,16 @@ export class ReplyWriter {
     else this.line(COMMA, text);
   }
 
+  /** Works like `doubleText` for the text in bytes[start, end). `view` is as in `bulkView`. */
+  doubleView(view: DataView, bytes: Buffer, start: number, end: number): void {
+    if (this.resp === 2) return this.bulkView(view, bytes, start, end);
+    const length = end - start;
+    if (!this.reserve(length + HEADER_BYTES)) return;
+    this.buf[this.pos] = COMMA;
+    copyInto(this.buf, this.pos + 1, bytes, start, length);
+    this.endLine(this.pos + 1 + length);
+  }
+
   /** Writes a number of any size in decimal. In RESP2 it is a bulk string. */
   bigNumber(text: string): void {
     if (this.resp === 2) this.bulkText(text);
