@@ -5,6 +5,9 @@
  * and the resulting value in the destination's shard (rule "closed records").
  */
 
+import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { databaseArgument } from '../../engine/api/integer-arguments.ts';
@@ -13,6 +16,7 @@ import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
 import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -26,7 +30,8 @@ const SAME_OBJECT = 'ERR source and destination objects are the same';
 const ENTRY_SLACK_BYTES = 4096;
 
 function sameBytes(args: Args, a: number, b: number): boolean {
-  return args.buf.compare(args.buf, args.starts[b], args.ends[b], args.starts[a], args.ends[a]) === 0;
+  const { buf, starts } = args;
+  return args.length(a) === args.length(b) && equalBytes(buf, starts[a], buf, starts[b], args.length(a));
 }
 
 /**
@@ -49,7 +54,7 @@ function reserveCopy(
     return false;
   }
   if (from === to) return true;
-  // A structure is copied through one payload, and recorded as another.
+  // A large structure is copied through one payload, and recorded as another.
   return isString ? reserveRecord(ctx, to, 1, bytes, reply) : reservePayloadRecord(ctx, to, 1, bytes, reply, 2);
 }
 
@@ -78,6 +83,14 @@ function writeCopy(
     to.setString(dbTo, hash, args.buf, start, end, from.vBuf, from.vStart, from.vEnd, expiry, 0, raw);
     return true;
   }
+  const type = from.typeOf(h);
+  const encoding = from.encodingOf(h);
+  if (dataTypeOf(type).copy(encoding) === 'block') {
+    const root = copyBlock(from.arena, from.structure(h), to.arena);
+    if (old !== 0) to.remove(dbTo, old);
+    to.createStructure(dbTo, hash, args.buf, start, end, type, root, encoding, expiry, 0);
+    return true;
+  }
   const payload = payloadOf(from, h, false, EXACT_DIALECT);
   const value = new RdbValueReader(to);
   value.keepsForm = true;
@@ -94,6 +107,15 @@ function writeCopy(
   if (old !== 0) to.remove(dbTo, old);
   to.createStructure(dbTo, hash, args.buf, start, end, value.type, value.root, value.encoding, expiry, 0);
   return true;
+}
+
+/** Returns a copy of `block` in the arena `to`, where its memory must be reserved. */
+function copyBlock(from: Arena, block: number, to: Arena): number {
+  const bytes = from.blockBytes(block);
+  const copied = to.allocate(bytes);
+  const source = from.buf[block >>> SEGMENT_SHIFT];
+  copyInto(to.buf[copied >>> SEGMENT_SHIFT], (copied & OFFSET_MASK) << 4, source, (block & OFFSET_MASK) << 4, bytes);
+  return copied;
 }
 
 /**

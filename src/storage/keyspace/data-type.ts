@@ -43,7 +43,7 @@ export interface DataType {
   readInSteps(rdbType: number, from: RdbReader, sink: ValueSink): Iterable<void> | null;
   /** Moves `from` behind a value. */
   skip(rdbType: number, from: RdbReader): void;
-  /** Says how a value with this encoding is copied for CLIENT SNAPSHOT. */
+  /** Says how a value with this encoding is copied for CLIENT SNAPSHOT. COPY and RENAME use `block`, too. */
   copy(encoding: number): CopyMethod;
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
   digest(digest: Buffer, ks: Keyspace, h: number): void;
