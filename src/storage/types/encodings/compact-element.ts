@@ -27,8 +27,18 @@ export const EMPTY_COMPACT_BYTES = HEADER_BYTES + 1;
 export function elementBytes(u8: Uint8Array, p: number): number {
   const first = u8[p];
   if (first < 0x80) return 2;
+  if (first < 0xc0) return 2 + (first & 63);
   const size = encodedBytes(u8, p);
   return size + backBytes(size);
+}
+
+/** Returns the position `count` elements after the element at u8[p], or 0 if the list has no element there. */
+export function skipElements(u8: Uint8Array, p: number, count: number): number {
+  for (; count > 0; count--) {
+    p += elementBytes(u8, p);
+    if (u8[p] === END) return 0;
+  }
+  return p;
 }
 
 /** Returns the size of the encoding and data of the element that begins at u8[p]. */

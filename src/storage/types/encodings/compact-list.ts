@@ -25,6 +25,7 @@ import {
   isShortText,
   isSoundCompactList,
   sameBytes,
+  skipElements,
   writeShortText,
 } from './compact-element.ts';
 
@@ -59,6 +60,7 @@ export class CompactList {
   vBuf: Buffer;
   vStart = 0;
   vEnd = 0;
+  private vSegment = 0;
   isInteger = false;
   /** The value of an integer. Beyond ±2^53 it is rounded. */
   value = Number.NaN;
@@ -141,12 +143,11 @@ export class CompactList {
     return this.before(h, this.bytes(h) - 1);
   }
 
-  /** Returns the offset of the next element, or 0 if there is none. */
-  next(h: number, at: number): number {
-    const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
+  /** Returns the offset of the element `count` places further on, or 0 if there is none. */
+  next(h: number, at: number, count = 1): number {
     const base = this.base(h);
-    const after = at + elementBytes(u8, base + at);
-    return u8[base + after] === END ? 0 : after;
+    const p = skipElements(this.arena.u8[h >>> SEGMENT_SHIFT], base + at, count);
+    return p === 0 ? 0 : p - base;
   }
 
   prev(h: number, at: number): number {
@@ -159,9 +160,9 @@ export class CompactList {
     const u8 = this.arena.u8[h >>> SEGMENT_SHIFT];
     const end = this.base(h) + at - 1;
     let length = 0;
-    for (let i = 0; ; i++) {
+    for (let i = 0, scale = 1; ; i++, scale *= 128) {
       const byte = u8[end - i];
-      length += (byte & 127) * 2 ** (7 * i);
+      length += (byte & 127) * scale;
       if ((byte & 128) === 0) break;
     }
     return at - length - backBytes(length);
@@ -178,7 +179,7 @@ export class CompactList {
     let at: number;
     if (index >= 0) {
       at = this.first(h);
-      while (index-- > 0 && at !== 0) at = this.next(h, at);
+      if (at !== 0) at = this.next(h, at, index);
     } else {
       at = this.last(h);
       while (++index < 0 && at !== 0) at = this.prev(h, at);
@@ -214,6 +215,7 @@ export class CompactList {
 
   private readString(segment: number, start: number, length: number): void {
     this.isInteger = false;
+    this.vSegment = segment;
     this.vBuf = this.arena.buf[segment];
     this.vStart = start;
     this.vEnd = start + length;
@@ -244,12 +246,7 @@ export class CompactList {
 
   /** The DataView of the last element read (vBuf), for replies. */
   get vView(): DataView {
-    return this.isInteger ? this.textView : this.viewOf();
-  }
-
-  private viewOf(): DataView {
-    for (let i = 0; i < this.arena.buf.length; i++) if (this.arena.buf[i] === this.vBuf) return this.arena.view[i];
-    return this.textView;
+    return this.isInteger ? this.textView : this.arena.view[this.vSegment];
   }
 
   /** Returns true if the element at `at` equals bytes[start, end). Overwrites the registers of `read`. */

@@ -126,23 +126,25 @@ export class IntSet {
       this.probeIndex = this.probe < 0 ? 0 : count;
       return false;
     }
-    let low = 0;
-    let high = count;
+    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+    const first = ((h & OFFSET_MASK) << 4) + HEADER_BYTES;
     // This is a fast path for members that are added in ascending order.
-    if (count > 0 && this.compare(h, width, count - 1) < 0) low = count;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (this.compare(h, width, middle) < 0) low = middle + 1;
-      else high = middle;
+    if (count === 0 || this.compare(view, first + (count - 1) * width, width) < 0) {
+      this.probeIndex = count;
+      return false;
+    }
+    // The index is one of the `length` from `low` on. The loop does not branch on the data, which is unpredictable.
+    let low = 0;
+    for (let length = count; length > 1; length -= length >> 1) {
+      const half = length >> 1;
+      low += half * Number(this.compare(view, first + (low + half - 1) * width, width) < 0);
     }
     this.probeIndex = low;
-    return low < count && this.compare(h, width, low) === 0;
+    return this.compare(view, first + low * width, width) === 0;
   }
 
-  /** Compares integer `index` with the probe, which fits into `width`: < 0, 0 or > 0. */
-  private compare(h: number, width: number, index: number): number {
-    const at = ((h & OFFSET_MASK) << 4) + HEADER_BYTES + index * width;
-    const view = this.arena.view[h >>> SEGMENT_SHIFT];
+  /** Compares the integer at byte `at` with the probe, which fits into `width`: < 0, 0 or > 0. */
+  private compare(view: DataView, at: number, width: number): number {
     if (width === 2) return view.getInt16(at, true) - this.probe;
     if (width === 4) return view.getInt32(at, true) - this.probe;
     const high = view.getInt32(at + 4, true) - this.probeHigh;

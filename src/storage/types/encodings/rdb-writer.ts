@@ -6,6 +6,7 @@
  *   string   length and bytes | 0xc0 i8 | 0xc1 i16 | 0xc2 i32 (little-endian) | 0xc3 compressed length, length, LZF bytes
  */
 
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { newBuffer } from '../../../../native-free-shm/system-room.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { Crc64 } from './crc64.ts';
@@ -58,7 +59,7 @@ export class RdbWriter {
 
   raw(bytes: Buffer, start: number, end: number): void {
     this.reserve(end - start);
-    bytes.copy(this.buf, this.pos, start, end);
+    copyInto(this.buf, this.pos, bytes, start, end - start);
     this.pos += end - start;
   }
 
