@@ -13,7 +13,6 @@ import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { SetCursor } from '../../storage/types/sets/set-value.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
-import { compareBytes } from '../../storage/types/sorted-sets/score-range.ts';
 import { SortPattern } from './sort-pattern.ts';
 import { crossSlotRefusal, SortRequest } from './sort-request.ts';
 
@@ -34,8 +33,7 @@ const elements = new ScoreCollector();
 /** The weights for BY with ALPHA, indexed like the elements. A score of 0 means that the element has no weight. */
 const weights = new ScoreCollector();
 const results = new ScoreCollector();
-/** Indexes of the sorted elements; the result is order[from … to - 1]. */
-let order: Uint32Array = new Uint32Array(0);
+/** The result is elements.order[from … to - 1]. */
 let from = 0;
 let to = 0;
 
@@ -59,7 +57,7 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
   elements.clear();
   if (h !== 0) load(ks, h, type, isUnsorted && request.isDescending && type !== TYPE_SET);
   limit(elements.count);
-  order = elements.inGivenOrder();
+  if (isUnsorted) elements.inGivenOrder(to);
   const error = isUnsorted ? null : sortOrder(ctx, args, byArg, isAlpha);
   if (error !== null) return reply.error(error);
   for (let i = 0; i < request.gets.length; i++) {
@@ -110,7 +108,7 @@ function maxWeightBytes(ctx: CommandContext): number {
   return ctx.spaces.reduce((sum, ks) => sum + ks.arena.liveBytes(), MAX_REPEATED_WEIGHT_BYTES);
 }
 
-/** Sorts `order`. Returns null, or an error. */
+/** Sorts the elements. Returns null, or an error. */
 function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: boolean): string | null {
   weights.clear();
   const maxBytes = isAlpha && byArg !== 0 ? maxWeightBytes(ctx) : 0;
@@ -136,9 +134,8 @@ function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: bool
     scores[i] = numberIn(bytes, start, end);
     if (Number.isNaN(scores[i])) return NOT_NUMBERS;
   }
-  const compare = !isAlpha ? compareScores : byArg === 0 ? compareElements : compareWeights;
-  const sign = request.isDescending ? -1 : 1;
-  order.sort((a, b) => sign * compare(a, b));
+  // With ALPHA all scores are 0, so the comparison of ties decides alone.
+  elements.sortBy(isAlpha && byArg !== 0 ? compareWeights : elements.compareMembers, request.isDescending, to);
   return null;
 }
 
@@ -150,26 +147,14 @@ function numberIn(bytes: Buffer, start: number, end: number): number {
   return parseFloatStrict(bytes, start, end);
 }
 
-function compareElements(a: number, b: number): number {
-  const { bytes, starts, lengths } = elements;
-  return compareBytes(bytes, starts[a], starts[a] + lengths[a], bytes, starts[b], starts[b] + lengths[b]);
-}
-
-function compareScores(a: number, b: number): number {
-  const { scores } = elements;
-  if (scores[a] < scores[b]) return -1;
-  return scores[a] > scores[b] ? 1 : compareElements(a, b);
-}
-
 /** Compares two elements by their weights. Elements without a weight come first. */
 function compareWeights(a: number, b: number): number {
-  const { bytes, starts, lengths, scores } = weights;
-  if (scores[a] !== scores[b]) return scores[a] - scores[b];
-  return compareBytes(bytes, starts[a], starts[a] + lengths[a], bytes, starts[b], starts[b] + lengths[b]);
+  const { scores } = weights;
+  return scores[a] !== scores[b] ? scores[a] - scores[b] : weights.compareMembers(a, b);
 }
 
 function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
-  const { bytes, starts, lengths } = elements;
+  const { bytes, starts, lengths, order } = elements;
   const each = request.gets.length;
   reply.array((to - from) * Math.max(each, 1));
   for (let i = from; i < to && !reply.isCut; i++) {
@@ -186,7 +171,7 @@ function replyResult(ctx: CommandContext, reply: ReplyWriter): void {
 
 /** Collects the result; what GET does not find becomes an empty string. */
 function collectResult(ctx: CommandContext): void {
-  const { bytes, starts, lengths } = elements;
+  const { bytes, starts, lengths, order } = elements;
   const each = request.gets.length;
   results.clear();
   const target = ctx.space(request.store);

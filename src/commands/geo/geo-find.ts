@@ -34,6 +34,8 @@ export interface SearchForm {
 }
 
 const NO_MEMBER = 'ERR could not decode requested zset member';
+/** Members at the same distance stay in the order in which they were found. */
+const keepOrder = (): number => 0;
 
 /**
  * The request, and the members that it finds: `collector` has them with their distances in meters, `scores` has their
@@ -211,20 +213,18 @@ class GeoFinder {
 
   private arrange(): void {
     const { collector } = this;
-    const distances = collector.scores;
-    const order = collector.inGivenOrder();
+    const limit = this.count > 0 ? this.count : collector.count;
     const nearestFirst = this.order === ORDER.none ? this.count > 0 && !this.isAny : this.order === ORDER.ascending;
-    if (nearestFirst) order.sort((a, b) => distances[a] - distances[b]);
-    else if (this.order === ORDER.descending) order.sort((a, b) => distances[b] - distances[a]);
-    if (this.count > 0 && order.length > this.count) collector.order = order.slice(0, this.count);
+    if (nearestFirst || this.order === ORDER.descending) collector.sortBy(keepOrder, !nearestFirst, limit);
+    else collector.inGivenOrder(limit);
   }
 
   reply(reply: ReplyWriter): void {
     const { collector, shape, withDistance, withHash, withCoordinates } = this;
     const { order, bytes, starts, lengths, scores: distances } = collector;
     const parts = (withDistance ? 1 : 0) + (withHash ? 1 : 0) + (withCoordinates ? 1 : 0);
-    reply.array(order.length);
-    for (let i = 0; i < order.length; i++) {
+    reply.array(collector.orderCount);
+    for (let i = 0; i < collector.orderCount; i++) {
       const n = order[i];
       if (parts > 0) reply.array(parts + 1);
       reply.bulk(bytes, starts[n], starts[n] + lengths[n]);
@@ -243,7 +243,7 @@ class GeoFinder {
     const found = this.collector;
     const { order, bytes, starts, lengths, scores: distances } = found;
     const result = new ScoreCollector();
-    for (let i = 0; i < order.length; i++) {
+    for (let i = 0; i < found.orderCount; i++) {
       const n = order[i];
       const score = this.storesDistances ? distances[n] / this.shape.meters : this.scores[n];
       result.append(bytes, starts[n], starts[n] + lengths[n], score);

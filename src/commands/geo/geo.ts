@@ -4,9 +4,10 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
+import { FIXED_17_BYTES, writeFixed17 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
-import { coordinateText, distanceMeters, GeoPoint, geohashText, scoreOf } from '../../storage/types/geo/geo-hash.ts';
+import { distanceMeters, GeoPoint, geohashText, scoreOf } from '../../storage/types/geo/geo-hash.ts';
 import { ADD_FLAG } from '../../storage/types/sorted-sets/sorted-set-value.ts';
 import { addScored, CHANGED, reserveForScores } from '../sorted-sets/sorted-set-add.ts';
 import { pointArgument, unitArgument } from './geo-arguments.ts';
@@ -15,6 +16,8 @@ const { onlyNew: ONLY_NEW, onlyPresent: ONLY_PRESENT } = ADD_FLAG;
 
 const point = new GeoPoint();
 const otherPoint = new GeoPoint();
+const digits = Buffer.alloc(FIXED_17_BYTES);
+const digitsView = new DataView(digits.buffer, digits.byteOffset, digits.length);
 
 export function geoadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   let flags = 0;
@@ -52,8 +55,8 @@ export function memberPoint(ctx: CommandContext, args: Args, arg: number, into: 
 /** Writes the array [longitude, latitude], in degrees. */
 export function replyCoordinates(from: GeoPoint, reply: ReplyWriter): void {
   reply.array(2);
-  reply.doubleText(coordinateText(from.longitude));
-  reply.doubleText(coordinateText(from.latitude));
+  reply.doubleView(digitsView, digits, 0, writeFixed17(digits, 0, from.longitude));
+  reply.doubleView(digitsView, digits, 0, writeFixed17(digits, 0, from.latitude));
 }
 
 export function geopos(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

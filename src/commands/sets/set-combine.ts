@@ -14,6 +14,7 @@ import { ElementRegister, HeightHistogram, REGISTERS } from '../../storage/types
 import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
+import { listpackIndex } from './listpack-indexes.ts';
 import { replyMembers } from './set-read.ts';
 import { storeMembers } from './set-store.ts';
 
@@ -30,6 +31,8 @@ class SetInput {
   root = 0;
   encoding = 0;
   count = 0;
+  /** A copy of the members that is faster to search, or null. */
+  index: ScoreCollector | null = null;
 }
 
 const collector = new ScoreCollector();
@@ -65,6 +68,7 @@ function openInputs(ctx: CommandContext, first: number, last: number, reply: Rep
     const input = pool[index];
     input.sets = ks.values.sets;
     input.count = 0;
+    input.index = null;
     if (h !== 0) {
       input.root = ks.structure(h);
       input.encoding = ks.encodingOf(h);
@@ -79,27 +83,36 @@ function openCursor(input: SetInput): boolean {
   return input.count > 0 && cursor.open(input.sets!, input.root, input.encoding);
 }
 
+/** Indexes the listpacks among the inputs after the first, for about `lookUps` searches in each. Moves the cursor. */
+function indexInputs(lookUps: number): void {
+  for (let i = 1; i < inputs.length; i++) {
+    const input = inputs[i];
+    if (input.count === 0 || input.encoding !== SET_ENCODING.list) continue;
+    input.index = listpackIndex(i, input.count, input.sets!.list.bytes(input.root), lookUps);
+    if (input.index === null) continue;
+    for (let more = openCursor(input); more; more = cursor.next())
+      input.index.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
+  }
+}
+
 function holdsMember(input: SetInput): boolean {
-  return input.count > 0 && input.sets!.hasMember(input.root, input.encoding, cursor);
+  if (input.index === null) return input.count > 0 && input.sets!.hasMember(input.root, input.encoding, cursor);
+  cursor.load();
+  return input.index.find(input.sets!.hasher, cursor.mBuf, cursor.mStart, cursor.mEnd) >= 0;
 }
 
 function keep(sink: number, reply: ReplyWriter): void {
   found++;
+  if (sink === SINK.nowhere) return;
+  cursor.load();
   if (sink === SINK.reply) reply.bulkView(cursor.mView, cursor.mBuf, cursor.mStart, cursor.mEnd);
-  else if (sink === SINK.collector) collector.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
+  else collector.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
 }
 
 /** Finds the members that are in all inputs, at most `limit` (0 means all). */
 function intersect(sink: number, limit: number, reply: ReplyWriter): void {
   inputs.sort(bySize);
-  if (inputs[0].count === 0) return;
-  for (let more = openCursor(inputs[0]); more; more = cursor.next()) {
-    let other = 1;
-    while (other < inputs.length && holdsMember(inputs[other])) other++;
-    if (other < inputs.length) continue;
-    keep(sink, reply);
-    if (found === limit) return;
-  }
+  filterFirst(true, sink, limit, reply);
 }
 
 function bySize(a: SetInput, b: SetInput): number {
@@ -108,9 +121,15 @@ function bySize(a: SetInput, b: SetInput): number {
 
 /** Finds the members of the first input that are in no other, at most `limit` (0 means all). */
 function subtract(sink: number, limit: number, reply: ReplyWriter): void {
-  for (let more = openCursor(inputs[0]); more; more = cursor.next()) {
+  filterFirst(false, sink, limit, reply);
+}
+
+/** Keeps the members of the first input that are in all other inputs (`isInOthers`), or in none. */
+function filterFirst(isInOthers: boolean, sink: number, limit: number, reply: ReplyWriter): void {
+  indexInputs(limit === 0 ? inputs[0].count : Math.min(limit, inputs[0].count));
+  for (let more = openCursor(inputs[0]); more; more = cursor.skip(1)) {
     let other = 1;
-    while (other < inputs.length && !holdsMember(inputs[other])) other++;
+    while (other < inputs.length && holdsMember(inputs[other]) === isInOthers) other++;
     if (other < inputs.length) continue;
     keep(sink, reply);
     if (found === limit) return;

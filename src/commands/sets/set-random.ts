@@ -122,14 +122,26 @@ function replyDistinct(
   const wanted = Math.min(count, present);
   reply.array(wanted);
   if (encoding === SET_ENCODING.table && wanted * FEW_OF <= present) return replyPicked(ctx, sets, root, wanted, reply);
-  // Take each member with probability left / rest.
-  let left = wanted;
-  let rest = present;
-  for (let more = cursor.open(sets, root, encoding); more && left > 0; more = cursor.next(), rest--) {
-    if (left < rest && (ctx.random32() / 2 ** 32) * rest >= left) continue;
+  cursor.open(sets, root, encoding);
+  for (let left = wanted, rest = present; left > 0; left--) {
+    const gap = left === rest ? 0 : sampleGap(left, rest, ctx.random32() / 2 ** 32);
+    const distance = left === wanted ? gap : gap + 1;
+    if (distance > 0) cursor.skip(distance);
+    cursor.load();
     reply.bulkView(cursor.mView, cursor.mBuf, cursor.mStart, cursor.mEnd);
-    left--;
+    rest -= gap + 1;
   }
+}
+
+/**
+ * Returns how many of `rest` members precede the first of a random sample of `wanted` (Vitter's Algorithm A). `random`
+ * is uniform in [0, 1).
+ */
+function sampleGap(wanted: number, rest: number, random: number): number {
+  let gap = 0;
+  // `longer` is the probability that the gap is longer than `gap`.
+  for (let longer = (rest - wanted) / rest; longer > random; longer *= (rest - gap - wanted) / (rest - gap)) gap++;
+  return gap;
 }
 
 /** Picks members of a table until `wanted` of them are distinct. */

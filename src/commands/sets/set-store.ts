@@ -113,7 +113,11 @@ export function storeMembers(
   if (!ks.reserve(needed, Math.min(largest, needed))) return reply.error(ERR.OOM);
   if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply)) return;
   sets.createIn(encoding);
-  for (let i = 0; i < count; i++) sets.addMissing(bytes, starts[i], starts[i] + lengths[i]);
+  for (let i = 0; i < count; i++) {
+    // A listpack that cannot hold all members is converted before it is filled.
+    if (sets.encoding === SET_ENCODING.list) sets.expect(sets.root, sets.encoding, count);
+    sets.addMissing(bytes, starts[i], starts[i] + lengths[i]);
+  }
   if (isIntegers) sets.preferIntegers();
   const { buf, starts: from, ends: to } = ctx.args;
   const hash = ctx.hashOf(arg);

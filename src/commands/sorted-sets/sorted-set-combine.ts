@@ -128,6 +128,8 @@ class Combination implements ElementVisitor {
     if (this.operation !== OPERATION.diff) inputs.sort((a, b) => a.count - b.count);
     const rounds = this.operation === OPERATION.union ? inputs.length : 1;
     if (this.operation === OPERATION.inter && inputs[0].count === 0) return 0;
+    const lookUps = this.limit === 0 ? inputs[0].count : Math.min(this.limit, inputs[0].count);
+    for (let i = rounds; i < inputs.length; i++) inputs[i].expectLookUps(i, lookUps);
     for (let i = 0; i < rounds; i++) {
       this.current = inputs[i];
       this.current.visit(this);
@@ -194,7 +196,7 @@ class Combination implements ElementVisitor {
     const inPairs = withScores && reply.resp === 3;
     const { bytes, starts, lengths, scores, order } = collector;
     reply.array(withScores && !inPairs ? this.count * 2 : this.count);
-    for (let i = 0; i < order.length; i++) {
+    for (let i = 0; i < collector.orderCount; i++) {
       const element = order[i];
       if (inPairs) reply.array(2);
       reply.bulk(bytes, starts[element], starts[element] + lengths[element]);

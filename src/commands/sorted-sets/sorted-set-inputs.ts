@@ -3,9 +3,12 @@
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { reused } from '../../env/module-state.ts';
+import { COMPACT } from '../../storage/keyspace/data-types/compact-value.ts';
 import { TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { SetCursor } from '../../storage/types/sets/set-value.ts';
+import { SET_ENCODING, SetCursor } from '../../storage/types/sets/set-value.ts';
+import type { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
+import { listpackIndex } from '../sets/listpack-indexes.ts';
 
 /** The score of the members of a set. */
 const MEMBER_SCORE = 1;
@@ -21,7 +24,7 @@ export interface ElementVisitor {
 }
 
 /** Reads all three kinds alike. After `open` it is valid under the latch, until the key changes. */
-export class CombineInput {
+export class CombineInput implements ElementVisitor {
   /** Number of members. */
   count = 0;
   weight = 1;
@@ -31,6 +34,8 @@ export class CombineInput {
   private root = 0;
   private encoding = 0;
   private type = TYPE_SORTED_SET;
+  /** A copy of the elements that is faster to search, or null. */
+  private index: ScoreCollector | null = null;
 
   /** Looks up key argument `arg`. Returns false if it is neither a set nor a sorted set. */
   open(ctx: CommandContext, arg: number): boolean {
@@ -39,6 +44,7 @@ export class CombineInput {
     this.ks = ks;
     this.weight = 1;
     this.count = 0;
+    this.index = null;
     if (h === 0) return true;
     this.type = ks.typeOf(h);
     if (this.type !== TYPE_SORTED_SET && this.type !== TYPE_SET) return false;
@@ -73,9 +79,27 @@ export class CombineInput {
     }
   }
 
+  /** Prepares input number `position` for about `lookUps` calls of `find`. No input may be in `visit` meanwhile. */
+  expectLookUps(position: number, lookUps: number): void {
+    if (this.count === 0 || this.encoding !== (this.type === TYPE_SET ? SET_ENCODING.list : COMPACT)) return;
+    this.index = listpackIndex(position, this.count, this.space.arena.blockBytes(this.root), lookUps);
+    if (this.index !== null) this.visit(this);
+  }
+
+  /** Adds an element to the index. */
+  element(buf: Buffer, start: number, end: number, score: number): boolean {
+    this.index!.append(buf, start, end, score);
+    return true;
+  }
+
   /** Looks a member up. Returns true if it exists; its score is then in `score`. */
   find(buf: Buffer, start: number, end: number): boolean {
     if (this.count === 0) return false;
+    if (this.index !== null) {
+      const found = this.index.find(this.hasher, buf, start, end);
+      if (found >= 0) this.score = this.index.scores[found];
+      return found >= 0;
+    }
     const { values } = this.space;
     if (this.type === TYPE_SET) {
       this.score = MEMBER_SCORE;

@@ -146,14 +146,19 @@ function replyRanks(
   reply.array(withScores && !inPairs ? count * 2 : count);
   if (count > 0) sets.seekRank(root, encoding, rank);
   for (let left = count; left > 0; left--) {
-    if (withScores) sets.loadElement();
-    else sets.loadMember();
+    sets.loadMember();
     if (inPairs) reply.array(2);
     reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
-    if (withScores) reply.double(sets.score);
+    if (withScores) replyScore(sets, reply);
     if (isReversed) sets.prev();
     else sets.next();
   }
+}
+
+/** Writes the score of the cursor's element. */
+function replyScore(sets: SortedSets, reply: ReplyWriter): void {
+  if (sets.loadStoredScore()) reply.doubleView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
+  else reply.double(sets.score);
 }
 
 export function zrangestore(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -66,7 +66,7 @@ export function storeCollected(
   const old = ctx.findWrite(arg);
   const { ks } = ctx;
   const sets = ks.values.sortedSets;
-  const { count, bytes, starts, lengths, scores, order } = collector;
+  const { count } = collector;
   const recordsValue = mayDiffer || ctx.heldCount > 1;
   if (count === 0) return storeNothing(ctx, arg, old, recordsValue, reply);
   const longest = collector.longestBytes();
@@ -74,11 +74,7 @@ export function storeCollected(
   if (!ks.reserve(sets.growthBytes(0, 0, count, collector.memberBytes) + FEW_BYTES, largest))
     return reply.error(ERR.OOM);
   if (recordsValue && !reservePayloadRecord(ctx, ks, count, collector.memberBytes, reply)) return;
-  sets.create(count, longest, collector.memberBytes);
-  for (let i = 0; i < count; i++) {
-    const at = starts[order[i]];
-    sets.append(bytes, at, at + lengths[order[i]], scores[order[i]]);
-  }
+  sets.createFrom(collector);
   const { root, encoding } = sets;
   const hash = ctx.hashOf(arg);
   const start = args.starts[arg];

@@ -49,12 +49,12 @@ export function interleave(latitudeIndex: number, longitudeIndex: number): numbe
 
 /** Returns the index of the cell of step `step` that contains `value`, in a range from -`limit` to `limit`. */
 export function cellIndex(value: number, limit: number, step: number): number {
-  return Math.trunc(((value + limit) / (limit + limit)) * 2 ** step);
+  return Math.trunc(((value + limit) / (limit + limit)) * (1 << step));
 }
 
 /** Returns the lower bound of a cell. */
 export function cellStart(index: number, limit: number, step: number): number {
-  return -limit + (index / 2 ** step) * (limit + limit);
+  return -limit + (index / (1 << step)) * (limit + limit);
 }
 
 /** Returns the score of a position in degrees: the number of its cell in the finest grid. */
@@ -144,16 +144,4 @@ export function geohashText(point: GeoPoint): string {
   for (let i = 1; i < TEXT_CHARACTERS; i++) text += ALPHABET[Number((bits >> BigInt(52 - i * 5)) & 31n)];
   // The 52 bits fill ten characters. Redis writes 0 for the last one.
   return text + ALPHABET[0];
-}
-
-/** Formats a coordinate with up to 17 decimals, as in Redis: ties are rounded to the even digit. */
-export function coordinateText(degrees: number): string {
-  let text = degrees.toFixed(17);
-  const exact = degrees.toFixed(25);
-  if (exact.endsWith('50000000') && Number(text[text.length - 1]) % 2 === 1) {
-    const cut = exact.slice(0, -8);
-    if (Number(cut[cut.length - 1]) % 2 === 0) text = cut;
-  }
-  const trimmed = text.replace(/\.?0+$/, '');
-  return trimmed === '-0' ? '0' : trimmed;
 }

@@ -25,6 +25,8 @@ const MERCATOR_MAX_METERS = 20037726.37;
 /** Beyond these latitudes cells are one and two steps larger. */
 const HIGH_LATITUDE = 66;
 const HIGHEST_LATITUDE = 80;
+/** A factor that exceeds the rounding errors of a distance by far. */
+const ROUNDING_MARGIN = 1.000001;
 
 /** Offsets from the centre, in order. */
 const NEIGHBOURS: readonly (readonly [east: number, north: number])[] = [
@@ -67,6 +69,9 @@ export class GeoShape {
       if (latitudeDistanceMeters(point.latitude, latitude) > (this.height * meters) / 2) return false;
       const across = distanceMeters(point.longitude, point.latitude, longitude, point.latitude);
       if (across > (this.width * meters) / 2) return false;
+    } else if (this.polygon === null) {
+      // The distance along the meridian is a lower bound that needs no trigonometry.
+      if (latitudeDistanceMeters(point.latitude, latitude) > this.radius * meters * ROUNDING_MARGIN) return false;
     }
     this.distance = distanceMeters(longitude, latitude, point.longitude, point.latitude);
     return this.isBox || this.polygon !== null || this.distance <= this.radius * meters;

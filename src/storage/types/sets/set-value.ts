@@ -213,11 +213,12 @@ export class Sets implements ValueKind {
 
   /** Returns true if this set has the current member of a cursor, which may be of another shard. */
   hasMember(root: number, encoding: number, cursor: SetCursor): boolean {
-    if (encoding === TABLE) return this.table.find(root, cursor.hash(), cursor.mBuf, cursor.mStart, cursor.mEnd) !== 0;
     if (encoding === INTEGERS && cursor.isInteger) {
       this.integers.probeHalves(cursor.high, cursor.low);
       return this.integers.find(root);
     }
+    cursor.load();
+    if (encoding === TABLE) return this.table.find(root, cursor.hash(), cursor.mBuf, cursor.mStart, cursor.mEnd) !== 0;
     return this.has(root, encoding, cursor.mBuf, cursor.mStart, cursor.mEnd);
   }
 
@@ -231,19 +232,22 @@ export class Sets implements ValueKind {
       this.insertEntry(root, hash, bytes, start, end);
       return true;
     }
-    return encoding === LIST ? this.addToList(bytes, start, end) : this.addToIntegers(bytes, start, end);
+    if (encoding === INTEGERS) return this.addToIntegers(bytes, start, end);
+    if (this.has(root, LIST, bytes, start, end)) return false;
+    this.addMissingToList(bytes, start, end);
+    return true;
   }
 
   /** Adds an absent member to the set in `root` and `encoding`. The bytes must not be in this set. */
   addMissing(bytes: Buffer, start: number, end: number): void {
     if (this.encoding === TABLE) this.insertEntry(this.root, this.hasher.hash(bytes, start, end), bytes, start, end);
-    else this.add(this.root, this.encoding, bytes, start, end);
+    else if (this.encoding === LIST) this.addMissingToList(bytes, start, end);
+    else this.addToIntegers(bytes, start, end);
   }
 
-  private addToList(bytes: Buffer, start: number, end: number): boolean {
+  private addMissingToList(bytes: Buffer, start: number, end: number): void {
     const { list, limits } = this;
     const root = this.root;
-    if (list.find(root, list.first(root), bytes, start, end, 0) !== 0) return false;
     const length = end - start;
     if (
       list.count(root) >= limits.setMaxListpackEntries ||
@@ -252,7 +256,6 @@ export class Sets implements ValueKind {
     )
       this.convert(TABLE);
     this.appendMissing(bytes, start, end);
-    return true;
   }
 
   /**
@@ -428,6 +431,7 @@ export class SetCursor {
   private scanned = false;
   private bucket = new Int32Array(64);
   private bucketCount = 0;
+  private isLoaded = false;
   private hashValue = 0;
   private isHashed = false;
   /** An integer as text. It is copied here because other reads of the set overwrite its texts. */
@@ -449,7 +453,8 @@ export class SetCursor {
     } else if (encoding === LIST) {
       this.at = sets.list.first(root);
       if (this.at === 0) return false;
-      this.loadElement(sets);
+      this.isLoaded = false;
+      this.load();
       return true;
     }
     return this.next();
@@ -457,17 +462,40 @@ export class SetCursor {
 
   /** Moves to the next member. Returns false if there is none. */
   next(): boolean {
+    if (!this.skip(1)) return false;
+    this.load();
+    return true;
+  }
+
+  /**
+   * Moves `members` members on, at least one. Returns false if there is no member there. Only `high` and `low` are
+   * valid until `load` is called.
+   */
+  skip(members: number): boolean {
     const sets = this.sets!;
-    if (this.encoding === TABLE) return this.nextEntry(sets);
-    if (this.encoding === LIST) {
-      this.at = sets.list.next(this.root, this.at);
-      if (this.at === 0) return false;
-      this.loadElement(sets);
+    this.isLoaded = this.encoding === TABLE;
+    if (this.encoding === TABLE) {
+      for (; members > 0; members--) if (!this.nextEntry(sets)) return false;
       return true;
     }
-    if (++this.at >= this.count) return false;
-    this.loadInteger(sets);
+    if (this.encoding === LIST) {
+      this.at = sets.list.next(this.root, this.at, members);
+      return this.at !== 0;
+    }
+    this.at += members;
+    if (this.at >= this.count) return false;
+    sets.integers.load(this.root, this.at);
+    this.high = sets.integers.high;
+    this.low = sets.integers.low;
     return true;
+  }
+
+  /** Fills the registers with the bytes of the current member. */
+  load(): void {
+    if (this.isLoaded) return;
+    this.isLoaded = true;
+    if (this.encoding === LIST) this.loadElement(this.sets!);
+    else this.loadInteger(this.sets!);
   }
 
   private loadElement(sets: Sets): void {
@@ -487,8 +515,6 @@ export class SetCursor {
   private loadInteger(sets: Sets): void {
     const { integers } = sets;
     integers.read(this.root, this.at);
-    this.high = integers.high;
-    this.low = integers.low;
     this.isHashed = false;
     this.takeText(integers.tBuf, integers.tStart, integers.tEnd);
   }

@@ -11,6 +11,7 @@
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { newArray, newBuffer } from '../../../../native-free-shm/system-room.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { type CompareTied, sortIndexes } from './index-sort.ts';
 import { compareBytes } from './score-range.ts';
 
 const FIRST_ELEMENTS = 256;
@@ -31,8 +32,9 @@ export class ScoreCollector {
   scores: Float64Array = new Float64Array(FIRST_ELEMENTS);
   starts: Float64Array = new Float64Array(FIRST_ELEMENTS);
   lengths: Int32Array = new Int32Array(FIRST_ELEMENTS);
-  /** The numbers of the elements in order, set by `sort` or `inGivenOrder`. */
+  /** order[0, orderCount) are the numbers of the elements in order, set by `sort`, `sortBy` or `inGivenOrder`. */
   order: Uint32Array = new Uint32Array(0);
+  orderCount = 0;
   private hashes: Int32Array = new Int32Array(FIRST_ELEMENTS);
   private slots: Int32Array = new Int32Array(FIRST_ELEMENTS * 2);
   private indexed = 0;
@@ -40,8 +42,8 @@ export class ScoreCollector {
 
   /** Removes all elements. */
   clear(): void {
-    const wasIndexed = this.indexed > 0;
-    this.order = new Uint32Array(0);
+    const { indexed } = this;
+    this.orderCount = 0;
     this.indexed = 0;
     this.count = 0;
     this.memberBytes = 0;
@@ -49,9 +51,18 @@ export class ScoreCollector {
       this.resize(FIRST_ELEMENTS);
       this.resizeIndex(FIRST_ELEMENTS);
       this.bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
-    } else if (wasIndexed) {
-      this.slots.fill(0);
+      this.order = new Uint32Array(0);
+    } else {
+      this.freeSlots(indexed);
     }
+  }
+
+  /** Frees the slots of `elements` elements. An earlier command may have made the table too long to fill with zeros. */
+  private freeSlots(elements: number): void {
+    const { slots, hashes } = this;
+    const mask = slots.length - 1;
+    for (let i = 0; i < elements; i++)
+      for (let slot = hashes[i] & mask; slots[slot] !== 0; slot = (slot + 1) & mask) slots[slot] = 0;
   }
 
   /** Returns the number of the element with this member, or -1. */
@@ -154,21 +165,33 @@ export class ScoreCollector {
 
   /** Puts the numbers of all elements into `order`, by (score, member bytes). */
   sort(): void {
-    const order = this.inGivenOrder();
-    const { scores, starts, lengths, bytes } = this;
-    order.sort((a, b) => {
-      const difference = scores[a] - scores[b];
-      if (difference !== 0 && !Number.isNaN(difference)) return difference;
-      if (scores[a] !== scores[b]) return scores[a] < scores[b] ? -1 : 1;
-      return compareBytes(bytes, starts[a], starts[a] + lengths[a], bytes, starts[b], starts[b] + lengths[b]);
-    });
+    this.sortBy(this.compareMembers, false, this.count);
   }
 
-  /** Puts the numbers of all elements into `order`, in the order in which they were added. */
-  inGivenOrder(): Uint32Array {
-    const order = newArray(Uint32Array, this.count);
-    for (let i = 0; i < order.length; i++) order[i] = i;
-    this.order = order;
-    return order;
+  /** Compares the bytes of two elements, like `compareBytes`. */
+  readonly compareMembers: CompareTied = (a, b) => {
+    const { starts, lengths, bytes } = this;
+    return compareBytes(bytes, starts[a], starts[a] + lengths[a], bytes, starts[b], starts[b] + lengths[b]);
+  };
+
+  /** Puts the numbers of the first `limit` elements into `order`, by score and then by `compareTied`. It is stable. */
+  sortBy(compareTied: CompareTied, isDescending: boolean, limit: number): void {
+    this.reserveOrder(2 * this.count);
+    this.inGivenOrder();
+    this.orderCount = Math.min(limit, this.count);
+    sortIndexes(this.order, this.count, this.scores, compareTied, isDescending ? -1 : 1, this.orderCount);
+  }
+
+  /** Puts the numbers of the first `limit` elements into `order`, in the order in which they were added. */
+  inGivenOrder(limit = this.count): void {
+    const count = Math.min(limit, this.count);
+    this.reserveOrder(count);
+    const { order } = this;
+    for (let i = 0; i < count; i++) order[i] = i;
+    this.orderCount = count;
+  }
+
+  private reserveOrder(length: number): void {
+    if (this.order.length < length) this.order = newArray(Uint32Array, length);
   }
 }

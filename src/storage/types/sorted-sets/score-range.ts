@@ -26,14 +26,6 @@ export class ScoreRange {
     this.max = parseEnd(buf, this.maxExcluded ? maxStart + 1 : maxStart, maxEnd);
     return !Number.isNaN(this.min) && !Number.isNaN(this.max);
   }
-
-  isBelow(score: number): boolean {
-    return this.minExcluded ? score <= this.min : score < this.min;
-  }
-
-  isAbove(score: number): boolean {
-    return this.maxExcluded ? score >= this.max : score > this.max;
-  }
 }
 
 /**

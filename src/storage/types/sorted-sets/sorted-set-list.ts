@@ -1,6 +1,8 @@
 /**
  * The small encoding of a sorted set: a compact list of member, score, member, score … in order of (score, member
  * bytes). Offsets are those of members. Scores are stored as in Redis: whole numbers as integers, others as text.
+ *
+ * Invariant 1: a stored score reads as the text of `formatDouble`, also after loading a file, so replies can copy it.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { formatDouble, parseFloatStrict } from '../../../resp/numbers.ts';
@@ -9,11 +11,15 @@ import { compareBytes } from './score-range.ts';
 
 /** Enough space for any double as text. */
 const SCORE_TEXT_BYTES = 64;
+/** `skipBelow` parses the score of one in this many members. It is a power of two. */
+const JUMP = 8;
 const MINUS_ZERO = Buffer.from('-0', 'latin1');
 
 /** Works on any small sorted set of one arena. Offset 0 means none, and a change may return another handle. */
 export class SortedSetList {
   readonly list: CompactList;
+  /** The number of members that the last `skipBelow` has passed. */
+  skipped = 0;
   private readonly text = Buffer.alloc(SCORE_TEXT_BYTES);
 
   constructor(arena: Arena) {
@@ -40,7 +46,7 @@ export class SortedSetList {
 
   /** Returns the offset of the next member, or 0 if there is none. */
   next(h: number, at: number): number {
-    return this.list.next(h, this.list.next(h, at));
+    return this.list.next(h, at, 2);
   }
 
   /** Returns the offset of the previous member, or 0 if there is none. */
@@ -61,6 +67,25 @@ export class SortedSetList {
     return rank;
   }
 
+  /**
+   * Skips the members from offset `at` on whose scores are below `score`, or with `orEqual` not above `score`. Returns
+   * the offset of the next member, or 0, and sets `skipped`. Parsing a score costs much more than passing one, so the
+   * search jumps ahead and then bisects the last jump.
+   */
+  skipBelow(h: number, at: number, score: number, orEqual: boolean): number {
+    this.skipped = 0;
+    for (let jump = JUMP; jump > 0 && at !== 0; ) {
+      const last = this.list.next(h, at, 2 * (jump - 1));
+      const isBelow = last !== 0 && (orEqual ? this.scoreAt(h, last) <= score : this.scoreAt(h, last) < score);
+      if (isBelow) {
+        at = this.next(h, last);
+        this.skipped += jump;
+      }
+      if (!isBelow || jump < JUMP) jump >>= 1;
+    }
+    return at;
+  }
+
   /** Adds an absent member, whose bytes must not be in this list. Returns the list. */
   insert(h: number, buf: Buffer, start: number, end: number, score: number): number {
     return this.insertAt(h, this.offsetFor(h, buf, start, end, score), buf, start, end, score);
@@ -77,8 +102,9 @@ export class SortedSetList {
     const behind = at === 0 ? 0 : list.next(h, list.writeOffset);
     // As in Redis, -0 becomes 0 here.
     if (Number.isSafeInteger(score)) return list.insertInteger(h, behind, score);
-    const length = this.text.write(formatDouble(score), 0, 'latin1');
-    return list.insert(h, behind, this.text, 0, length);
+    const text = formatDouble(score);
+    for (let i = 0; i < text.length; i++) this.text[i] = text.charCodeAt(i);
+    return list.insert(h, behind, this.text, 0, text.length);
   }
 
   /**
@@ -92,10 +118,8 @@ export class SortedSetList {
   /** Returns the offset of the first element that comes after (score, member), or 0 if there is none. */
   private offsetFor(h: number, buf: Buffer, start: number, end: number, score: number): number {
     const list = this.list;
-    for (let at = list.first(h); at !== 0; at = this.next(h, at)) {
-      const here = this.scoreAt(h, at);
-      if (here > score) return at;
-      if (here < score) continue;
+    for (let at = this.skipBelow(h, list.first(h), score, false); at !== 0; at = this.next(h, at)) {
+      if (this.scoreAt(h, at) > score) return at;
       list.read(h, at);
       if (compareBytes(list.vBuf, list.vStart, list.vEnd, buf, start, end) > 0) return at;
     }

@@ -15,6 +15,7 @@ import { SEGMENT_SHIFT } from '../../../../native-free-shm/memory/arena-layout.t
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
+import type { ScoreCollector } from './score-collector.ts';
 import type { LexRange, ScoreRange } from './score-range.ts';
 import { SortedSetIndex } from './sorted-set-index.ts';
 import { SortedSetList } from './sorted-set-list.ts';
@@ -24,6 +25,7 @@ const LIST = 0;
 const MAX_LIST_BYTES = 2 ** 30;
 /** The maximum bytes that a member and its score need in a list besides the member. */
 const LIST_PAIR_BYTES = 48;
+const MAX_INITIAL_LIST_BYTES = 16 * 1024;
 
 /** Fewer elements than this are always removed one by one. */
 const LEFT_BEHIND = 1024;
@@ -113,13 +115,34 @@ export class SortedSets implements ValueKind {
    * of the longest member, and `allBytes` that of all together.
    */
   create(members: number, longestBytes: number, allBytes = 0): void {
-    const limits = this.limits;
-    const isSmall =
-      members <= limits.sortedSetMaxListpackEntries &&
-      longestBytes <= limits.sortedSetMaxListpackValue &&
-      allBytes + members * LIST_PAIR_BYTES < MAX_LIST_BYTES;
+    const isSmall = this.fitsList(members, longestBytes, allBytes);
     this.encoding = isSmall ? LIST : 1;
     this.root = isSmall ? this.small.list.create() : this.index.create();
+  }
+
+  private fitsList(members: number, longestBytes: number, allBytes: number): boolean {
+    const { limits } = this;
+    return (
+      members <= limits.sortedSetMaxListpackEntries &&
+      longestBytes <= limits.sortedSetMaxListpackValue &&
+      allBytes + members * LIST_PAIR_BYTES < MAX_LIST_BYTES
+    );
+  }
+
+  /** Creates a set in `root` and `encoding` from collected members, which must be distinct and sorted. */
+  createFrom(collector: ScoreCollector): void {
+    const { count, memberBytes, bytes, starts, lengths, scores, order } = collector;
+    const { list } = this.small;
+    const isSmall = this.fitsList(count, collector.longestBytes(), memberBytes);
+    // A list starts with spare capacity, because it would otherwise move to a new block every few members.
+    const capacity = Math.min(memberBytes + count * LIST_PAIR_BYTES, MAX_INITIAL_LIST_BYTES);
+    this.encoding = isSmall ? LIST : 1;
+    this.root = isSmall ? list.create(capacity) : this.index.create();
+    for (let i = 0; i < count; i++) {
+      const n = order[i];
+      this.append(bytes, starts[n], starts[n] + lengths[n], scores[n]);
+    }
+    if (isSmall) this.root = list.cut(this.root);
   }
 
   /**
@@ -332,12 +355,10 @@ export class SortedSets implements ValueKind {
       return;
     }
     const { small } = this;
-    let rank = 0;
-    let at = small.list.first(root);
-    for (; at !== 0 && range.isBelow(small.scoreAt(root, at)); at = small.next(root, at)) rank++;
-    this.from = rank;
-    for (; at !== 0 && !range.isAbove(small.scoreAt(root, at)); at = small.next(root, at)) rank++;
-    this.to = rank;
+    const at = small.skipBelow(root, small.list.first(root), range.min, range.minExcluded);
+    this.from = small.skipped;
+    small.skipBelow(root, at, range.max, !range.maxExcluded);
+    this.to = this.from + small.skipped;
   }
 
   /** Finds the ranks of a range of members: `from` … `to` - 1. */
@@ -410,8 +431,23 @@ export class SortedSets implements ValueKind {
       this.loadEntry(entry);
       return;
     }
+    this.loadListed(this.cursorAt);
+  }
+
+  /**
+   * Loads the cursor's score as it is stored. Returns true if the member registers now hold the text of `formatDouble`,
+   * or false if `score` holds the number.
+   */
+  loadStoredScore(): boolean {
+    const isText = this.cursorEncoding === LIST;
+    if (isText) this.loadListed(this.small.list.next(this.cursorRoot, this.cursorAt));
+    else this.score = this.index.tree.key();
+    return isText;
+  }
+
+  private loadListed(at: number): void {
     const list = this.small.list;
-    list.read(this.cursorRoot, this.cursorAt);
+    list.read(this.cursorRoot, at);
     this.mBuf = list.vBuf;
     this.mView = list.vView;
     this.mStart = list.vStart;

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import {
   cellIndex,
   cellStart,
-  coordinateText,
   distanceMeters,
   GeoPoint,
   geohashText,
@@ -14,6 +13,7 @@ import {
 } from '../../../../../src/storage/types/geo/geo-hash.ts';
 import { GeoPolygon } from '../../../../../src/storage/types/geo/geo-polygon.ts';
 import { GeoShape } from '../../../../../src/storage/types/geo/geo-search.ts';
+import { isInRange } from '../sorted-sets/range-model.ts';
 
 const longitude = fc.double({ min: -MAX_LONGITUDE, max: MAX_LONGITUDE, noNaN: true });
 const latitude = fc.double({ min: -MAX_LATITUDE, max: MAX_LATITUDE, noNaN: true });
@@ -69,24 +69,13 @@ describe('geo hash', () => {
     expect(scoreOf(15.087269, 37.502669)).toBe(3479447370796909);
     const place = new GeoPoint();
     place.decode(3479099956230698);
-    expect(coordinateText(place.longitude)).toBe('13.36138933897018433');
-    expect(coordinateText(place.latitude)).toBe('38.11555639549629859');
+    expect(place.longitude.toFixed(17)).toBe('13.36138933897018433');
+    expect(place.latitude.toFixed(17)).toBe('38.11555639549629859');
     expect(geohashText(place)).toBe('sqc8b49rny0');
     expect(distanceMeters(13.361389338970184, 38.1155563954963, 15.087267458438873, 37.50266842333162)).toBeCloseTo(
       166274.1516,
       4,
     );
-  });
-
-  it('writes coordinates as C does, ties to the even digit', () => {
-    expect(coordinateText(0)).toBe('0');
-    expect(coordinateText(-0)).toBe('0');
-    expect(coordinateText(180)).toBe('180');
-    expect(coordinateText(-100)).toBe('-100');
-    expect(coordinateText(0.5)).toBe('0.5');
-    // These have 18 decimals that end in 5, so they round to even.
-    expect(coordinateText(2 ** -18)).toBe('0.00000381469726562');
-    expect(coordinateText(3 * 2 ** -18)).toBe('0.00001144409179688');
   });
 
   it('cells tile the range', () => {
@@ -121,7 +110,7 @@ describe('geo search', () => {
           shape.cover();
           for (const place of places) {
             const score = scoreOf(...at(place));
-            const ranges = shape.ranges.filter((range) => !range.isBelow(score) && !range.isAbove(score));
+            const ranges = shape.ranges.filter((range) => isInRange(range, score));
             expect(ranges.length).toBeLessThanOrEqual(1);
             if (shape.contains(score)) expect(ranges.length).toBe(1);
           }
@@ -155,7 +144,7 @@ describe('geo search', () => {
           for (const [dx, dy] of places) {
             const scale = meters / 100_000;
             const score = scoreOf(lon + dx * scale, lat + dy * scale);
-            const ranges = shape.ranges.filter((range) => !range.isBelow(score) && !range.isAbove(score));
+            const ranges = shape.ranges.filter((range) => isInRange(range, score));
             expect(ranges.length).toBeLessThanOrEqual(1);
             if (shape.contains(score)) expect(ranges.length).toBe(1);
           }

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { ScoreCollector } from '../../../../../src/storage/types/sorted-sets/score-collector.ts';
@@ -22,5 +23,21 @@ describe('members in a ScoreCollector', () => {
       expect(find(3000)).toBe(-1);
       expect(collector.scores[2999]).toBe(2999);
     }
+  });
+
+  it('are sorted like a stable sort, up to any limit', () => {
+    const collector = new ScoreCollector();
+    const scores = fc.array(fc.integer({ min: -9, max: 9 }), { maxLength: 150, size: 'max' });
+    const compareTied = (a: number, b: number) => (a % 3) - (b % 3);
+    fc.assert(
+      fc.property(scores, fc.constantFrom(1, -1), fc.nat(160), (keys, sign, limit) => {
+        collector.clear();
+        for (const key of keys) collector.append(name(0), 0, 1, key);
+        collector.sortBy(compareTied, sign < 0, limit);
+        const expected = [...keys.keys()].sort((a, b) => sign * (keys[a] - keys[b] || compareTied(a, b)));
+        expect([...collector.order.subarray(0, collector.orderCount)]).toEqual(expected.slice(0, limit));
+      }),
+      { numRuns: 300 },
+    );
   });
 });

@@ -6,6 +6,7 @@ import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
 import { compareViews, LexRange, ScoreRange } from '../../../../../src/storage/types/sorted-sets/score-range.ts';
 import { ADD_FLAG, ADD_RESULT, SortedSets } from '../../../../../src/storage/types/sorted-sets/sorted-set-value.ts';
+import { isInRange } from './range-model.ts';
 
 type Element = [member: string, score: number];
 
@@ -193,7 +194,7 @@ describe.each([
           const text = bytesOf(min + max);
           expect(range.parse(text, 0, min.length, min.length, text.length)).toBe(true);
           pair.sets.scoreRange(pair.root, pair.encoding, range);
-          const inside = inOrder(pair.model).filter(([, x]) => !range.isBelow(x) && !range.isAbove(x));
+          const inside = inOrder(pair.model).filter(([, x]) => isInRange(range, x));
           expect(pair.elements().slice(pair.sets.from, pair.sets.to)).toEqual(inside);
           const lexText = bytesOf(a + b);
           expect(lex.parse(lexText, 0, a.length, a.length, lexText.length)).toBe(true);
