@@ -17,8 +17,8 @@ const INCRBY = STRING_EVENT.incrby;
 const DECREMENT_OVERFLOW = 'ERR decrement would overflow';
 const NOT_FINITE = 'ERR increment would produce NaN or Infinity';
 
-/** The new value before it is stored. */
-const digits = Buffer.alloc(32);
+/** The new value before it is stored. A long double may have thousands of digits. */
+const digits = Buffer.alloc(8192);
 
 /** Adds `by` (|by| < 2^53) to the counter at key argument 1. */
 export function add(ctx: CommandContext, by: number, reply: ReplyWriter): void {
@@ -77,14 +77,13 @@ export function incrbyfloat(ctx: CommandContext, args: Args, reply: ReplyWriter)
   if (value === null || by === null) return reply.error(ERR.NOT_FLOAT);
   const sum = addLongDoubles(value, by);
   if (sum.range !== 'finite') return reply.error(NOT_FINITE);
-  const text = formatLongDouble(sum);
-  const bytes = Buffer.from(text, 'latin1');
-  storeBytes(ctx, 1, bytes, bytes.length, KEEP_EXPIRY, h, false);
+  const length = digits.write(formatLongDouble(sum), 0, 'latin1');
+  storeBytes(ctx, 1, digits, length, KEEP_EXPIRY, h, false);
   ctx.signalModified(1, STRING_EVENT.incrbyfloat);
-  reply.bulkText(text);
+  reply.bulk(digits, 0, length);
   const effect = ctx.effect(1, 4);
   effect.argText('SET');
   effect.arg(args.buf, args.starts[1], args.ends[1]);
-  effect.argText(text);
+  effect.arg(digits, 0, length);
   effect.argText('KEEPTTL');
 }
