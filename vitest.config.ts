@@ -25,6 +25,7 @@ const LARGE_PARTS = [
   'test/unit/native-free-shm/*/{arena-reserve,hash-table,page-pool,*-stress}.test.ts',
   'test/unit/storage/files/**/{commit-log-file,rdb-load,rdb-pipe-reader,recovery,small-buffers,stored-states}.test.ts',
   'test/unit/storage/keyspace/**/{defrag-pass,rdb-long-names}.test.ts',
+  'test/unit/tools/bench/sweep-loads.test.ts',
 ];
 
 /** Tests with servers that `npm test` runs. They are short, and need nothing but Node.js. */

@@ -1,6 +1,6 @@
 /**
- * `npm run bench` runs `applications`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them. Each
- * script begins with its options.
+ * `npm run bench` runs `applications`, `npm run bench -- <name>` another one, and `npm run bench -- list` lists them.
+ * Each script begins with its options.
  */
 import { type NamedRuns, runNamed } from '../test/support/named-runs.ts';
 
