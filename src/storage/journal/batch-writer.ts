@@ -121,8 +121,8 @@ export class BatchWriter implements BatchLink {
     words.f64[words.fileBytes] += this.batchBytes;
     words.f64[words.batches]++;
     words.storeWritten(this.end);
-    // Parts of the next epoch need another flush. Until then only the error holds their replies back (Outbox.mayLeave).
-    if (this.errno !== 0 && !words.hasParts()) words.i32[words.writeError] = 0;
+    // Later records need another flush. Until then only the error holds their replies back (Outbox.mayLeave).
+    if (this.errno !== 0 && words.loadHead() === this.end) words.i32[words.writeError] = 0;
   }
 
   /** Removes the uncommitted batch from the file. Its records stay in memory. */

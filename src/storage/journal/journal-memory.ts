@@ -409,7 +409,7 @@ export function releaseWord(i32: Int32Array, word: number): void {
 
 /**
  * Opens the journal of a shard, before other threads use it, or under the shard's latch when all its records are
- * written. If the journal was open before, the new position must not be less than its head, because waiting replies and
+ * written. If the journal was open before, the new position must be its head, because drains, waiting replies and
  * the change table have positions.
  */
 export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
