@@ -86,8 +86,8 @@ export class JournalSink extends RecordSink {
     this.openShards.add(journal.shard);
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
-    // Recovery keeps whole batches. MULTI is only for Redis's tools, so a single cross-shard command needs none.
-    if (ctx.isBatch && !journal.feedsKeeper) journal.transactionOpen();
+    // Recovery keeps whole batches. MULTI is only for Redis's tools, which cannot keep several files consistent.
+    if (ctx.isBatch && this.journals.length === 1 && !journal.feedsKeeper) journal.transactionOpen();
   }
 
   override publish(ctx: Operation): boolean {
