@@ -75,12 +75,12 @@ test('commands of any length round-trip, including their RESP frames', () => {
 test('a reused transaction object is empty', () => {
   const first = newTransaction();
   first.queue(SET, Args.of('SET', 'k', 'v'), SET.flagBits);
-  first.shards[3] = 1;
+  first.shards.add(3);
   first.aborted = true;
   endTransaction(first);
   const again = newTransaction();
   expect(again).toBe(first);
-  expect([again.count, again.bytes, again.writes, again.aborted, again.shards[3]]).toEqual([0, 0, false, false, 0]);
+  expect([again.count, again.bytes, again.writes, again.aborted, again.shards.has(3)]).toEqual([0, 0, false, false, false]);
 });
 
 test('two clients that queue alternately do not see each other’s commands', () => {
