@@ -58,7 +58,7 @@ export interface ClientInfo {
 
 /** The numbers of INFO clients. */
 export interface ClientSummary {
-  /** The number of connections, without replicas. */
+  /** The value of connected_clients. */
   connected: number;
   blocked: number;
   subscribers: number;
