@@ -158,7 +158,7 @@ function estimateUnion(): number {
     }
   }
   const histogram = new HeightHistogram();
-  histogram.addHeights(heights);
+  for (let i = 0; i < REGISTERS; i++) histogram.registers[heights[i]]++;
   return histogram.cardinality();
 }
 
