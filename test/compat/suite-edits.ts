@@ -178,6 +178,13 @@ const SILENT_SERVERS: SuiteEdit[] = [
 
 /** Other threads act a moment after a reply, so the tests wait for them. */
 const OTHER_THREADS: SuiteEdit[] = [
+  // DEBUG SLEEP stops one worker, so a PONG from another worker does not show that the pipeline has run.
+  {
+    files: 'unit/obuf-limits.tcl',
+    after: /No response for multi commands in pipeline/,
+    find: 'assert_equal "PONG" [r ping]',
+    replace: `$&; ${waitFor('![string match *name=multicommands* [r client list]]', 'the client was not closed')}`,
+  },
   // CLIENT KILL answers before another worker has closed the connection and freed its buffer.
   {
     files: REPLICATION,
