@@ -80,7 +80,13 @@ test('a reused transaction object is empty', () => {
   endTransaction(first);
   const again = newTransaction();
   expect(again).toBe(first);
-  expect([again.count, again.bytes, again.writes, again.aborted, again.shards.has(3)]).toEqual([0, 0, false, false, false]);
+  expect([again.count, again.bytes, again.writes, again.aborted, again.shards.has(3)]).toEqual([
+    0,
+    0,
+    false,
+    false,
+    false,
+  ]);
 });
 
 test('two clients that queue alternately do not see each other’s commands', () => {
