@@ -150,7 +150,7 @@ export class Latch {
     const bit = 1 << (me & 31);
     Atomics.store(words, index + me * LINE_WORDS, (this.shares = (this.shares & 0xfffffff) + 1));
     this.isSharing = true;
-    while (loadAfterWrite(words, index) === 0) {
+    while (Atomics.load(words, index) === 0) {
       if ((loadAfterWrite(words, sharers) & bit) !== 0) {
         this.memory?.follow();
         return true;
