@@ -86,6 +86,9 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await infoBecomes(second.client, 'repl_dialect', 'redis-8');
     expect(await infoField(skein.client, 'sync_full')).toBe('2');
     expect(await expiryOf(redis)).toBe(FAR);
+    // Redis leaves first. With one more PING of the master than the promoted replica, it would need a full sync.
+    await runLines(redis, 'REPLICAOF 127.0.0.1 1');
+    await runLines(skein, 'SET later 1', 'WAIT 1 0');
     await runLines(second, 'REPLICAOF NO ONE', 'HPERSIST h FIELDS 1 f');
     await follow(second, redis);
     await waitUntil('HPERSIST arrives', async () => (await expiryOf(redis)) === -1);
