@@ -142,7 +142,9 @@ export class Acceptor {
     const dataMode: DataMode = Object.assign({}, ...starts.map((start) => start.dataMode));
     const dataDirectory = (this.dataDirectory = new DataDirectory(settings, log, host, dataMode));
     const wanted = settings.number('shards');
-    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), wanted !== 0));
+    // A default, such as the library's single shard, applies only to a new data set.
+    const insists = wanted !== 0 && loaded.mentioned.has('shards');
+    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), insists));
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
     if (policyError !== null) startup.fatal(policyError);
     this.firstWorkers = workerLinks;
