@@ -9,6 +9,7 @@ import type { ReadViewTable } from '../../engine/api/session/read-view.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
+import { isInternalKey } from '../../storage/keyspace/own-keys.ts';
 import { hasHashTag, nextReported, SHARD_STEP } from './keys-scan.ts';
 
 const request = new ScanRequest(1);
@@ -17,7 +18,7 @@ const request = new ScanRequest(1);
 function nextKey(ctx: CommandContext, { walk, keys }: ReadViewTable): boolean {
   for (let h = walk.next(); h !== 0; h = walk.next()) {
     keys.entry(h);
-    if (!keys.isExpiredAt(ctx.nowMs)) return true;
+    if (!keys.isExpiredAt(ctx.nowMs) && !isInternalKey(keys.keyBuf, keys.keyStart, keys.keyEnd)) return true;
   }
   return false;
 }
@@ -71,7 +72,7 @@ export function keysInView(ctx: CommandContext, args: Args, reply: ReplyWriter):
 
 /** Runs DBSIZE on the snapshot of the connection. */
 export function dbsizeInView(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  reply.integer(tablesOf(ctx).reduce((keys, { walk }) => keys + walk.count, 0));
+  reply.integer(tablesOf(ctx).reduce((keys, { walk, internalKeys }) => keys + walk.count - internalKeys, 0));
 }
 
 /** Runs RANDOMKEY on the snapshot: replies with a key of a random bucket, or of the next one that has any. */

@@ -36,6 +36,11 @@ export function scanShard(args: Args, spaces: readonly Keyspace[], db: number): 
   return keys <= Math.min(2 * request.count, SMALL_DATABASE_KEYS) ? SHARD_CHOICE.all : shard;
 }
 
+/** Returns true for an entry that SCAN, KEYS and RANDOMKEY omit although it has not expired. */
+function isUnlisted(ctx: CommandContext, ks: Keyspace, h: number): boolean {
+  return ks.isInternal(h) || ctx.isHidden(ks, h);
+}
+
 /** Entries of the bucket under the cursor. */
 const bucket: number[] = [];
 const collect = (entry: number): void => {
@@ -75,7 +80,7 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
     for (const h of bucket) {
       if (ctx.isExpired(ks, h)) {
         removeExpiredKey(ctx, ks, ctx.db, h);
-      } else if (request.wants(ks, h, args) && !ctx.isHidden(ks, h)) {
+      } else if (request.wants(ks, h, args) && !isUnlisted(ctx, ks, h)) {
         entries.push(h);
         owners.push(ks);
       }
@@ -110,7 +115,7 @@ export function keys(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const entries: number[] = [];
   const owners: Keyspace[] = [];
   forEachEntry(reportedSpaces(ctx, hasHashTag(ctx, args, 1)), ctx.db, (ks, h) => {
-    if (ctx.isExpired(ks, h) || !request.matches(ks, h) || ctx.isHidden(ks, h)) return;
+    if (ctx.isExpired(ks, h) || !request.matches(ks, h) || isUnlisted(ctx, ks, h)) return;
     entries.push(h);
     owners.push(ks);
   });
@@ -137,7 +142,7 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
     const ks = randomShard(ctx);
     if (ks === null) return reply.null();
     const h = ks.randomEntry(ctx.db, ctx.random32);
-    if (ctx.isHidden(ks, h)) kept++;
+    if (isUnlisted(ctx, ks, h)) kept++;
     else if (!ctx.isExpired(ks, h)) return replyKey(reply, ks, h);
     else if (!removeExpiredKey(ctx, ks, ctx.db, h)) kept++;
   }
@@ -152,7 +157,7 @@ function anyLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let chosen = 0;
   let owner = ctx.ks;
   forEachEntry(reportedSpaces(ctx), ctx.db, (ks, h) => {
-    if (ctx.isExpired(ks, h) || ctx.isHidden(ks, h) || ctx.random32() % ++seen !== 0) return;
+    if (ctx.isExpired(ks, h) || isUnlisted(ctx, ks, h) || ctx.random32() % ++seen !== 0) return;
     chosen = h;
     owner = ks;
   });

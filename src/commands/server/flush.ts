@@ -17,7 +17,7 @@ const BLOCKS_PER_STEP = 256;
 
 export function dbsize(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   let keys = 0;
-  for (const ks of reportedSpaces(ctx)) keys += ks.count(ctx.db);
+  for (const ks of reportedSpaces(ctx)) keys += ks.visibleCount(ctx.db);
   keys -= ctx.placement?.countHidden() ?? 0;
   reply.integer(keys);
 }

@@ -435,9 +435,9 @@ function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, co
   const spaces = countedSpaces(source, counted);
   for (let db = 0; db < source.databases; db++) {
     let keys = 0;
-    for (const space of spaces) keys += space.count(db);
+    for (const space of spaces) keys += space.visibleCount(db);
     if (keys <= 0) continue;
-    const expires = sum(spaces, (space) => space.expiries.count(db));
+    const expires = sum(spaces, (space) => space.visibleExpiries(db));
     const subexpiry = sum(spaces, (space) => space.fieldExpiries.count(db));
     const line = `keys=${keys},expires=${expires},avg_ttl=${source.averageTtl(db)},subexpiry=${subexpiry}`;
     fields.add(`db${db}`, line);
@@ -447,7 +447,7 @@ function keyspace(source: InfoSource, fields: InfoFields, _commands: unknown, co
 function shards(source: InfoSource, fields: InfoFields): void {
   source.spaces.forEach((space, shard) => {
     let keys = 0;
-    for (let db = 0; db < source.databases; db++) keys += space.count(db);
+    for (let db = 0; db < source.databases; db++) keys += space.visibleCount(db);
     const journal = source.journals[shard];
     const busy = Math.round(source.shardLoads.busyMicros(shard));
     const load = `keys=${keys},used_memory=${space.arena.liveBytes()},busy_usec=${busy},latch_waits=${source.latchWaits(shard)}`;

@@ -79,7 +79,7 @@ export function shardStats(server: ServerContext, shard: number): ShardStats {
   const space = server.spaces[shard];
   const journal = server.journals[shard];
   let keys = 0;
-  for (let db = 0; db < server.databases; db++) keys += space.count(db);
+  for (let db = 0; db < server.databases; db++) keys += space.visibleCount(db);
   return {
     keys,
     bytes: space.arena.liveBytes(),

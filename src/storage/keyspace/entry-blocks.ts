@@ -39,6 +39,7 @@ import {
 } from './entry.ts';
 import { sizeClass } from './key-sizes.ts';
 import { type KeyUsage, USAGE } from './key-usage.ts';
+import { isInternalKey } from './own-keys.ts';
 
 /** The max number of spare bytes that a growing string gets. */
 const MAX_SPARE_BYTES = 1 << 20;
@@ -94,6 +95,16 @@ export class EntryBlocks {
     this.kBuf = this.arena.buf[segment];
     this.kStart = base + headerBytesOf(meta);
     this.kEnd = this.kStart + keyBytesOf(i32, base >> 2, meta);
+  }
+
+  /** Returns true if the entry has an internal key (own-keys.ts). It keeps the registers. */
+  isInternal(h: number): boolean {
+    const segment = h >>> SEGMENT_SHIFT;
+    const base = (h & OFFSET_MASK) << 4;
+    const i32 = this.arena.i32[segment];
+    const meta = i32[(base >> 2) + WORD_META];
+    const start = base + headerBytesOf(meta);
+    return isInternalKey(this.arena.buf[segment], start, start + keyBytesOf(i32, base >> 2, meta));
   }
 
   /** Returns the expiry time in unix ms, or NO_EXPIRY. */

@@ -3,7 +3,7 @@
  * and hashes.
  *
  *   Int32 for each database, type and size class. Class 0 is the size 0, and class c has the sizes from 2^(c - 1) up to
- *   2^c - 1.
+ *   2^c - 1. One more word per database counts the internal keys (own-keys.ts).
  *
  * The counts change under the shard's latch, and only when a key comes, goes or changes its class. They lie apart from
  * the root words, which each script copies for its undo.
@@ -16,7 +16,8 @@ import { TYPE_HASH } from './entry.ts';
 export const SIZE_CLASSES = 32;
 /** The types with numbers below this are counted. */
 export const SIZED_TYPES = TYPE_HASH + 1;
-const DATABASE_WORDS = SIZED_TYPES * SIZE_CLASSES;
+const INTERNAL_WORD = SIZED_TYPES * SIZE_CLASSES;
+const DATABASE_WORDS = INTERNAL_WORD + 1;
 
 /** Returns the class of a size in bytes or elements. All sizes from 2^30 on share the last one. */
 export function sizeClass(size: number): number {
@@ -54,7 +55,17 @@ export class KeySizes {
   /** Adds the counts of a database to `totals`, at index type * SIZE_CLASSES + class. It needs no latch. */
   addTo(totals: Float64Array, db: number): void {
     const { counts } = this;
-    for (let i = 0, at = db * DATABASE_WORDS; i < DATABASE_WORDS; i++, at++) totals[i] += counts[at];
+    for (let i = 0, at = db * DATABASE_WORDS; i < INTERNAL_WORD; i++, at++) totals[i] += counts[at];
+  }
+
+  /** Returns the number of internal keys. It is a plain read, which needs no latch. */
+  internalKeys(db: number): number {
+    return this.counts[db * DATABASE_WORDS + INTERNAL_WORD];
+  }
+
+  /** Counts an internal key that comes (`keys` 1) or goes (-1). */
+  addInternal(db: number, keys: number): void {
+    this.set(db * DATABASE_WORDS + INTERNAL_WORD, this.internalKeys(db) + keys);
   }
 
   /** Counts a key that comes (`keys` 1) or goes (-1). */

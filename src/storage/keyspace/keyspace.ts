@@ -161,6 +161,7 @@ export class Keyspace extends EntryBlocks {
       this.table.insert(this.openRoot(db), hash, h);
       this.arena.account = account;
       if (this.slots !== null) this.slots.add(db, hash, h);
+      if (this.isInternal(h)) this.sizes.addInternal(db, 1);
       if (this.onNewKey !== null) this.onNewKey(this, db, h);
     } else {
       this.table.replace(this.roots[db], hash, old, h);
@@ -225,6 +226,7 @@ export class Keyspace extends EntryBlocks {
     if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
     this.forgetExpiry(db, h);
     this.countSize(db, h, -1);
+    if (this.isInternal(h)) this.sizes.addInternal(db, -1);
   }
 
   // ---- values
@@ -450,6 +452,16 @@ export class Keyspace extends EntryBlocks {
   count(db: number): number {
     const root = this.roots[db];
     return root === 0 ? 0 : this.table.count(root);
+  }
+
+  /** Works like `count`, without the internal keys (own-keys.ts). */
+  visibleCount(db: number): number {
+    return this.count(db) - this.sizes.internalKeys(db);
+  }
+
+  /** Returns the number of keys with an expiry time, without the internal keys, which are stored with one. */
+  visibleExpiries(db: number): number {
+    return Math.max(this.expiries.count(db) - this.sizes.internalKeys(db), 0);
   }
 
   /** Visits one home bucket; the cursor and the result are those of HashTable.scan. */

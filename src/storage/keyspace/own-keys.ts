@@ -6,6 +6,9 @@ import { MAX_KEY_BYTES } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
 const SESSION_PREFIX = 'skein:once:';
+/** The prefix of the names of the sessions that the library begins for joined processes. */
+export const JOINED_SESSION = 'joined-';
+const INTERNAL_PREFIX = SESSION_PREFIX + JOINED_SESSION;
 const MARKER_PREFIX = 'skein:slot-copy:';
 const OPENING_BRACE = 123;
 const CLOSING_BRACE = 125;
@@ -23,6 +26,14 @@ export function sessionKey(session: string, user: string): Buffer {
 /** Returns true if buf[start, end) has the prefix of a `sessionKey`. */
 export function isSessionKey(buf: Uint8Array, start: number, end: number): boolean {
   return beginsWith(SESSION_PREFIX, buf, start, end);
+}
+
+/**
+ * Returns true if buf[start, end) is the session key of a joined process. The program has not asked for such keys, so
+ * commands that list or count keys omit them. They are saved and replicated like all others.
+ */
+export function isInternalKey(buf: Uint8Array, start: number, end: number): boolean {
+  return beginsWith(INTERNAL_PREFIX, buf, start, end);
 }
 
 /**

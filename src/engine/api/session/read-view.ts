@@ -11,6 +11,8 @@ export class ReadViewError extends Error {}
 export interface ReadViewTable {
   readonly walk: TableWalk;
   readonly keys: ViewedEntry;
+  /** The number of internal keys among `walk.count` (own-keys.ts). */
+  readonly internalKeys: number;
 }
 
 /** The methods need the latch of the shard, and may throw ReadViewError. */

@@ -44,6 +44,8 @@ export class ClientSnapshot implements ReadView {
   private readonly readers: number[];
   /** The root of each table, by shard and database. */
   private readonly roots: Int32Array[];
+  /** The number of internal keys, by shard and database. */
+  private readonly internalKeys: number[][];
   private isClosed = false;
 
   /** Begins the snapshot. The latches of `shards` must be held. */
@@ -57,6 +59,7 @@ export class ClientSnapshot implements ReadView {
     this.readers = versions.map(() => 0);
     for (const shard of shards) this.readers[shard] = versions[shard].beginSnapshot(this.epoch, limitBytes);
     this.roots = spaces.map((ks) => ks.roots.slice(0, ks.databases));
+    this.internalKeys = spaces.map((ks) => Array.from({ length: ks.databases }, (_, db) => ks.sizes.internalKeys(db)));
   }
 
   /** Returns true if the snapshot has ended. The answer is exact for the shards whose latches are held. */
@@ -80,7 +83,7 @@ export class ClientSnapshot implements ReadView {
   table(shard: number, db: number): ReadViewTable {
     const walk = new TableWalk(this.view(shard));
     walk.start(this.roots[shard][db]);
-    return { walk, keys: new ViewedEntry(this.view(shard)) };
+    return { walk, keys: new ViewedEntry(this.view(shard)), internalKeys: this.internalKeys[shard][db] };
   }
 
   hasChanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): boolean {

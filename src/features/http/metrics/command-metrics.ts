@@ -52,9 +52,9 @@ export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): 
   const databases = Array.from({ length: server.databases }, (_, db) => db);
   const add = (name: string, help: string, only: readonly number[], value: (db: number) => number): void =>
     metrics.each(`redis_db_${name}`, 'gauge', help, only, (db) => ({ db: `db${db}` }), value);
-  const filled = databases.filter((db) => sum((space) => space.count(db)) > 0);
-  add('keys', 'Keys of the database.', databases, (db) => sum((space) => space.count(db)));
-  add('keys_expiring', 'Keys with an expiry time.', databases, (db) => sum((space) => space.expiries.count(db)));
+  const filled = databases.filter((db) => sum((space) => space.visibleCount(db)) > 0);
+  add('keys', 'Keys of the database.', databases, (db) => sum((space) => space.visibleCount(db)));
+  add('keys_expiring', 'Keys with an expiry time.', databases, (db) => sum((space) => space.visibleExpiries(db)));
   add('avg_ttl_seconds', 'Estimated average time to live.', filled, (db) => server.averageTtl(db) / 1000);
   add('keys_with_expiring_items', 'Hashes that have fields with an expiry time.', filled, (db) =>
     sum((space) => space.fieldExpiries.count(db)),
