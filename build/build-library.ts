@@ -19,7 +19,7 @@ const PROJECT = join(import.meta.dirname, '..');
 const EXPORTS = join(PROJECT, 'src/embedded/exports');
 
 /** The files of workers/ that the library starts. They cannot use top-level await. */
-const THREADS = ['embedded', 'link', 'journal', 'sync-lane', 'background', 'claim-probe'];
+const THREADS = ['embedded', 'link', 'gateway', 'journal', 'sync-lane', 'background', 'claim-probe'];
 
 /**
  * All modules are in one file, except the entries and the one that imports ioredis, which a program need not have.

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { anchorOf } from '../../docs/.vitepress/links.ts';
 import { escaped, GROUP_TITLES, nameOf } from '../../docs/.vitepress/references.ts';
-import { roleInTransaction } from '../../src/embedded/db/command-forms.ts';
 import type { Signature } from '../../src/embedded/db/signature.ts';
 import { allSignatures } from '../../src/embedded/db/typed-methods.ts';
+import { runsInTransaction } from '../../src/engine/api/session/open-transaction.ts';
 import { alwaysBlocks, optionsType, overloadsOf } from './command-types.ts';
 
 const INTRODUCTION = `# Methods of db
@@ -23,7 +23,7 @@ function methodEntry(signature: Signature): string[] {
   const notes = [
     replacedBy === undefined ? '' : `**Deprecated.** Use ${replacedBy}.`,
     alwaysBlocks(signature) ? 'Only in `db.async`.' : '',
-    !alwaysBlocks(signature) && roleInTransaction(command) === null ? 'Not in `db.transaction()`.' : '',
+    !alwaysBlocks(signature) && !runsInTransaction(command) ? 'Not in `db.transaction()`.' : '',
   ];
   return [
     `### ${name}`,

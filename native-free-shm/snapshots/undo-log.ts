@@ -32,6 +32,8 @@ const LINE = 8;
 const FIRST_NOTES = 64;
 const FIRST_COPIES = 4096;
 const LINE_BYTES = 64;
+/** The size of one note in all arrays together. */
+const NOTE_BYTES = 41;
 /** Blocks up to this size are copied whole, even if only a part changes. */
 const SHORT_BYTES = 256;
 const LONG_BYTES = 64 * 1024;
@@ -60,12 +62,18 @@ export class UndoLog implements CaptureSink {
   private copies!: Buffer;
   private copyWords!: Int32Array;
   private copied = 0;
+  private longCopiedBytes = 0;
   private readonly longCopies = new Map<number, Buffer>();
 
   constructor(arena: Arena) {
     this.arena = arena;
     this.ensureCapacity(FIRST_NOTES);
     this.makeCopies(FIRST_COPIES);
+  }
+
+  /** The private memory that the notes and copies since `begin` use. */
+  get bytes(): number {
+    return this.count * NOTE_BYTES + this.copied + this.longCopiedBytes;
   }
 
   /** Starts recording, so that changes from now on can be undone. */
@@ -131,7 +139,7 @@ export class UndoLog implements CaptureSink {
   private reset(): void {
     const { slots, slotOf } = this;
     for (let note = 0; note < this.count; note++) slots[slotOf[note]] = 0;
-    this.count = this.copied = 0;
+    this.count = this.copied = this.longCopiedBytes = 0;
     this.snapshot = null;
     if (this.longCopies.size > 0) this.longCopies.clear();
     if (this.copies.length > KEPT_COPIES) this.makeCopies(FIRST_COPIES);
@@ -243,8 +251,10 @@ export class UndoLog implements CaptureSink {
     const note = this.noteOf(handle);
     if ((this.states[note] & (FRESH | OLD)) === 0) {
       this.states[note] |= OLD;
-      if (bytes > LONG_BYTES) this.longCopies.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
-      else {
+      if (bytes > LONG_BYTES) {
+        this.longCopies.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
+        this.longCopiedBytes += bytes;
+      } else {
         this.offsets[note] = this.copy(buf, handle, bytes);
         this.lengths[note] = bytes;
       }

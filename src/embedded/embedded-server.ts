@@ -20,14 +20,14 @@ import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkInThread, servePort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
-import { serverClosed } from './attach/server-link.ts';
 import { ClockEffects } from './clock-effects.ts';
+import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { LocalRunner } from './db/local-runner.ts';
 import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
-import { skeinError } from './errors.ts';
+import { serverClosed, skeinError } from './errors.ts';
 import { Door } from './join/door.ts';
 import type { Place } from './join/door-path.ts';
 import { openDirectory, placeOf } from './join/open-directory.ts';
@@ -146,6 +146,7 @@ export class EmbeddedServer implements SkeinServer {
   private acceptor: Acceptor | null;
   private worker: WorkerThread | null;
   private threads: AttachedThreads | null = null;
+  private readonly asyncCalls = new AsyncCalls();
   private ownDb: Db | null = null;
   private address = { host: '127.0.0.1', port: 0, password: '' };
 
@@ -170,7 +171,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   get db(): Db {
-    this.ownDb ??= createDb(runnerFor(this.replica, this.runner));
+    this.ownDb ??= createDb(runnerFor(this.replica, this.runner), this.asyncCalls);
     return this.ownDb;
   }
 
@@ -203,6 +204,7 @@ export class EmbeddedServer implements SkeinServer {
 
   private get running(): WorkerThread {
     if (this.embeddedHost.hasEnded) throw serverClosed();
+    if (this.runner.isInTransaction) throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used in transaction()');
     return this.worker!;
   }
 
@@ -242,6 +244,7 @@ export class EmbeddedServer implements SkeinServer {
 
   async close(): Promise<void> {
     const { embeddedHost } = this;
+    await this.asyncCalls.close(MAX_STALL_MS);
     let errorText = '';
     const stop = (force: boolean): void =>
       embeddedHost.watch(

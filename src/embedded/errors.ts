@@ -19,7 +19,7 @@ const CODES = {
   SKEIN_SAVE_FAILED: Error,
   SKEIN_TOO_MANY_THREADS: RangeError,
   SKEIN_MUST_WAIT: Error,
-  SKEIN_CONFLICT: Error,
+  SKEIN_TRANSACTION_ABORTED: Error,
   SKEIN_CONNECTION_CLOSED: Error,
   SKEIN_MASTER_UNREACHABLE: Error,
   SKEIN_MASTER_DENIED: Error,
@@ -62,6 +62,11 @@ export function atCaller(error: unknown, method: CallableFunction): unknown {
 /** Returns a new error with this `code`, of the class that CODES names for it. */
 export function skeinError(code: ErrorCode, message: string, options?: ErrorOptions): CodedError {
   return own(Object.assign(new CODES[code](message, options), { code }));
+}
+
+/** Returns a new error with the code SKEIN_SERVER_CLOSED. */
+export function serverClosed(): Error {
+  return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
 }
 
 /**

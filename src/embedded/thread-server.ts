@@ -10,10 +10,10 @@ import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkOverPort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedRunner } from './attach/attached-runner.ts';
-import { serverClosed } from './attach/server-link.ts';
+import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
-import { noPortError, receivedError, skeinError } from './errors.ts';
+import { noPortError, receivedError, serverClosed, skeinError } from './errors.ts';
 import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
@@ -68,6 +68,7 @@ class ThreadServer implements SkeinServer {
   private address: Omit<Started, 'kind' | 'program'> = { host: '', port: 0, url: '' };
   /** The program's thread is attached to the server like any other. It is null until the server has started. */
   private attached: { runner: AttachedRunner; share: SharedServer } | null = null;
+  private readonly asyncCalls = new AsyncCalls();
   private ownDb: Db | null = null;
   private lastCall = 0;
   private hasEnded = false;
@@ -156,7 +157,7 @@ class ThreadServer implements SkeinServer {
   }
 
   get db(): Db {
-    return (this.ownDb ??= createDb(runnerFor(this.replica, this.attached!.runner)));
+    return (this.ownDb ??= createDb(runnerFor(this.replica, this.attached!.runner), this.asyncCalls));
   }
 
   share(): SharedServer {
@@ -181,6 +182,7 @@ class ThreadServer implements SkeinServer {
   }
 
   async close(): Promise<void> {
+    await this.asyncCalls.close(MAX_STALL_MS);
     const errorText = this.call({ kind: 'close' }).then(
       () => null,
       (error: unknown) => error,

@@ -44,7 +44,7 @@ const LONG_RUNS: NamedRuns = {
     `OWNER_KILLS=\${OWNER_KILLS:-1000} ${vitest('e2e/directory/directory-race')}`,
   ],
   'owner-kills': [
-    'four workers of node:cluster count on one directory, through OWNER_KILLS (200) kills of its owner',
+    'four workers of node:cluster count, and transfer money, on one directory, through OWNER_KILLS (200) kills',
     `OWNER_KILLS=\${OWNER_KILLS:-200} ${vitest('e2e/directory/owner-kills')}`,
   ],
   race: [

@@ -49,12 +49,24 @@ export class PipeSocket extends LocalSocket {
     else this.handle(message);
   }
 
-  private defer(message: ToServer): void {
-    if (this.deferred.push(message) > 1) return;
-    this.worker.host.soon(() => {
-      for (let next = this.deferred.shift(); next !== undefined; next = this.deferred.shift()) this.handle(next);
-    });
+  /** True if the server has received bytes that it has not run yet. */
+  get hasInput(): boolean {
+    return this.deferred.length > 0 || this.connection?.hasInput === true;
   }
+
+  /** Runs buffered input now, instead of in a later event loop iteration. No latch may be held. */
+  runInput(): void {
+    this.handleDeferred();
+    this.connection?.resume();
+  }
+
+  private defer(message: ToServer): void {
+    if (this.deferred.push(message) === 1) this.worker.host.soon(this.handleDeferred);
+  }
+
+  private readonly handleDeferred = (): void => {
+    for (let next = this.deferred.shift(); next !== undefined; next = this.deferred.shift()) this.handle(next);
+  };
 
   private handle(message: ToServer): void {
     const { connection } = this;

@@ -3,13 +3,12 @@ import { isSharedArrayBuffer } from 'node:util/types';
 import threads, { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
-import { skeinError } from '../errors.ts';
+import { serverClosed, skeinError } from '../errors.ts';
 import type { SharedServer } from '../program-api.ts';
 import { attachedReplica, runnerFor } from '../replica/replica.ts';
 import { SharedClock } from '../shared-clock.ts';
 import { AttachedRunner } from './attached-runner.ts';
 import { type Answer, CONTROL, LAYOUT_VERSION, type Share } from './link-memory.ts';
-import { serverClosed } from './server-link.ts';
 
 /**
  * Attaching needs the event loops of the main thread and of the server's. It gives up if one of them does not run for

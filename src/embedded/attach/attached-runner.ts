@@ -1,28 +1,32 @@
 /** The CommandRunner of attached threads. */
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../config/settings-store.ts';
-import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
+import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
 import { DbConnection } from '../db/db-connection.ts';
 import { replyValue } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, SMALL_BYTES } from '../db/request-size.ts';
 import { checkStack } from '../db/stack-check.ts';
+import { serverClosed } from '../errors.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import { BlockingConnection } from './blocking-connection.ts';
 import type { Admission } from './link-memory.ts';
 import { LocalReads } from './local-reads.ts';
 import { ReadReporter } from './read-reports.ts';
-import { ServerLink, serverClosed } from './server-link.ts';
+import { ServerLink } from './server-link.ts';
+import { TransactionClient } from './transaction-client.ts';
 
 /** All that refers to the server's memory. */
 interface Attachment {
   readonly link: ServerLink;
   readonly admission: Admission;
-  readonly pool: ConnectionPool;
+  readonly lifeline: MessagePort;
+  readonly pool: ConnectionPool<DbConnection>;
   /** These are made at their first use: many programs with `ownThread` never use `server.db`. */
   reads: LocalReads | null;
   connection: BlockingConnection | null;
+  transactions: TransactionClient | null;
 }
 
 /**
@@ -61,10 +65,27 @@ export class AttachedRunner implements CommandRunner {
     checkStack(request);
     const attachment = this.attached;
     if (request.end > SMALL_BYTES) this.checkSize(request);
+    if (attachment.pool.active !== null) awaitAsyncCalls(attachment);
     const reads = (attachment.reads ??= this.readsOf(attachment));
     const { command } = request;
     if (command === null || !reads.run(command, request.args, request.db)) return this.runOnServer(attachment, request);
     return replyValue(reads.reply.buf, 0, request.wantsBuffers);
+  }
+
+  transaction(timeoutMs: number, body: RunBody): void {
+    const attachment = this.attached;
+    const client = (attachment.transactions ??= this.transactionsOf(attachment));
+    awaitAsyncCalls(attachment);
+    this.clock.beforeReading?.();
+    if (!client.begin(timeoutMs) || !client.run(body)) throw attachment.link.closedError();
+  }
+
+  private transactionsOf({ admission, lifeline }: Attachment): TransactionClient {
+    const checkRequest = (request: Request): void => {
+      checkStack(request);
+      if (request.end > SMALL_BYTES) this.checkSize(request);
+    };
+    return new TransactionClient({ link: new ServerLink(admission, lifeline, 'transactions'), checkRequest });
   }
 
   private checkSize(request: Request): void {
@@ -117,7 +138,12 @@ export class AttachedRunner implements CommandRunner {
 function attachmentOf(admission: Admission, lifeline: MessagePort): Attachment {
   const link = new ServerLink(admission, lifeline);
   const pool = new ConnectionPool((db) => new DbConnection(link.openStream(), db, link.closedError));
-  return { link, admission, pool, reads: null, connection: null };
+  return { link, admission, lifeline, pool, reads: null, connection: null, transactions: null };
+}
+
+/** Blocks until the earlier calls of `db.async` have their replies, so that a synchronous call cannot overtake them. */
+function awaitAsyncCalls({ link, pool }: Attachment): void {
+  link.waitUntil(() => pool.active === null);
 }
 
 function ignore(): void {}

@@ -140,7 +140,7 @@ export class AttachedThreads {
   private async close(): Promise<void> {
     markClosed(this.control);
     this.doorbell.close();
-    for (const thread of this.threads.values()) thread.wake();
+    for (const thread of this.threads.values()) thread.abandon();
     this.threads.clear();
     // Its end closes the ports of the attached threads, which then let go of the memory.
     await this.watcher?.terminate();

@@ -61,6 +61,11 @@ export const SLOT = {
   loopBell: DOORBELL_WORDS,
   /** It is 1 from a local read until the server collects the counters and touches (read-reports.ts). */
   hasReport: 2 * DOORBELL_WORDS,
+  /** The watcher sets it to 1 when the thread has died. */
+  hasDied: 2 * DOORBELL_WORDS + 1,
+  /** The server's doorbells for the transaction rings: that of its event loop, and the one for open transactions. */
+  beginBell: 3 * DOORBELL_WORDS,
+  transactionBell: 4 * DOORBELL_WORDS,
 } as const;
 
 /** The memory of one attached thread. The next thread gets it after this one's death. */
@@ -73,6 +78,9 @@ export interface SlotMemory {
   readonly counters: SharedArrayBuffer;
   readonly requests: SharedArrayBuffer;
   readonly replies: SharedArrayBuffer;
+  /** The rings of `db.transaction()`. They are separate, because only they are read while a transaction is open. */
+  readonly transactionRequests: SharedArrayBuffer;
+  readonly transactionReplies: SharedArrayBuffer;
   readonly touches: SharedArrayBuffer;
   /** The number of its local reads as Float64 by command id, and the ring of their durations (attached-calls.ts). */
   readonly callCounts: SharedArrayBuffer;
@@ -86,10 +94,12 @@ const REPORT_RING_BYTES = 64 * 1024;
 export function createSlot(reader: number): SlotMemory {
   return {
     reader,
-    words: new SharedArrayBuffer(3 * DOORBELL_WORDS * 4),
+    words: new SharedArrayBuffer(5 * DOORBELL_WORDS * 4),
     counters: new SharedArrayBuffer(COUNTER_NAMES.length * 8),
     requests: createRingMemory(RING_BYTES),
     replies: createRingMemory(RING_BYTES),
+    transactionRequests: createRingMemory(RING_BYTES),
+    transactionReplies: createRingMemory(RING_BYTES),
     touches: createRingMemory(REPORT_RING_BYTES),
     callCounts: new SharedArrayBuffer(COMMAND_CAPACITY * 8),
     callReports: createRingMemory(REPORT_RING_BYTES),
@@ -98,21 +108,32 @@ export function createSlot(reader: number): SlotMemory {
 
 /** Returns what wakes the thread of a slot, whether it waits in a call or in its event loop. */
 export function bellOf(slot: SlotMemory): { ring(): void } {
+  return bothBells(slot, SLOT.callBell, SLOT.loopBell);
+}
+
+/** Returns what wakes the server for the transaction rings of a slot, inside or outside a transaction. */
+export function transactionBellOf(slot: SlotMemory): { ring(): void } {
+  return bothBells(slot, SLOT.transactionBell, SLOT.beginBell);
+}
+
+function bothBells(slot: SlotMemory, firstWord: number, secondWord: number): { ring(): void } {
   const words = new Int32Array(slot.words);
-  const callBell = new Doorbell(words, SLOT.callBell);
-  const loopBell = new Doorbell(words, SLOT.loopBell);
+  const first = new Doorbell(words, firstWord);
+  const second = new Doorbell(words, secondWord);
   return {
     ring() {
-      callBell.ring();
-      loopBell.ring();
+      first.ring();
+      second.ring();
     },
   };
 }
 
 /** Discards whatever a dead thread has left in its slot. */
-export function resetSlot({ words, counters, requests, replies, touches, callCounts, callReports }: SlotMemory): void {
-  for (const memory of [words, counters, callCounts]) new Uint8Array(memory).fill(0);
-  for (const ring of [requests, replies, touches, callReports]) resetRing(ring);
+export function resetSlot(slot: SlotMemory): void {
+  const { requests, replies, transactionRequests, transactionReplies, touches, callReports } = slot;
+  for (const memory of [slot.words, slot.counters, slot.callCounts]) new Uint8Array(memory).fill(0);
+  for (const ring of [requests, replies, transactionRequests, transactionReplies, touches, callReports])
+    resetRing(ring);
 }
 
 /** All that a thread needs to use a server. */

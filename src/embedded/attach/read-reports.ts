@@ -34,9 +34,9 @@ export class ReadReporter {
   private readonly counters: Float64Array;
   private readonly words: Int32Array;
   private readonly touches: RingWriter;
-  private readonly serverBell: Doorbell;
+  private readonly serverBell: Pick<Doorbell, 'ring'>;
 
-  constructor(slot: SlotMemory, serverBell: Doorbell) {
+  constructor(slot: SlotMemory, serverBell: Pick<Doorbell, 'ring'>) {
     this.counters = new Float64Array(slot.counters);
     this.words = new Int32Array(slot.words);
     this.touches = new RingWriter(slot.touches, null, 0);

@@ -9,6 +9,7 @@ import { makeOwnClient } from '../db/own-client.ts';
 import { type Channel, Channels } from './channels.ts';
 import { bellOf, type SlotMemory } from './link-memory.ts';
 import { ReadCollector } from './read-reports.ts';
+import { TransactionServer } from './transaction-server.ts';
 
 const TOO_MANY_CLIENTS = Buffer.from('-ERR max number of clients reached\r\n');
 
@@ -19,6 +20,7 @@ export class ServedThread {
   private readonly worker: WorkerThread;
   private readonly name: string;
   private readonly channels: Channels;
+  private readonly transactions: TransactionServer;
   private readonly bell: { ring(): void };
   /**
    * The latest requests, all of one connection. They run as one batch, which shares a write to the journal and a
@@ -36,6 +38,7 @@ export class ServedThread {
     const accept = (channel: Channel): void => this.connect(channel);
     this.channels = new Channels({ input: slot.requests, output: slot.replies, bell: this.bell, accept });
     this.reads = new ReadCollector(slot, worker, name);
+    this.transactions = new TransactionServer(worker, slot, name);
   }
 
   /** Runs what the thread has sent. Returns true if there is more. */
@@ -49,10 +52,13 @@ export class ServedThread {
   /** Closes the connections of a dead thread. A request or transaction of which only a part has come never runs. */
   end(): void {
     this.channels.end();
+    this.transactions.close(true);
     this.reads.collect();
   }
 
-  wake(): void {
+  /** Stops serving after the end of the server, and wakes the thread so that it notices. */
+  abandon(): void {
+    this.transactions.close(false);
     this.bell.ring();
   }
 

@@ -4,9 +4,9 @@ import type { MessagePort } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ByteStream } from '../db/db-connection.ts';
-import { skeinError } from '../errors.ts';
+import { serverClosed, skeinError } from '../errors.ts';
 import { type Channel, type ChannelListener, Channels } from './channels.ts';
-import { type Admission, CONTROL, markClosed, SLOT } from './link-memory.ts';
+import { type Admission, CONTROL, markClosed, SLOT, transactionBellOf } from './link-memory.ts';
 
 /**
  * A waiting call checks this often whether the server's thread still exists. That is no timeout: a slow server is
@@ -14,15 +14,10 @@ import { type Admission, CONTROL, markClosed, SLOT } from './link-memory.ts';
  */
 const PROBE_MS = 200;
 
-/** Returns a new error with the code SKEIN_SERVER_CLOSED. */
-export function serverClosed(): Error {
-  return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
-}
-
 /** Belongs to the attached thread. Replies arrive through its event loop, or while `waitUntil` blocks it. */
 export class ServerLink {
   readonly channels: Channels;
-  readonly serverBell: Doorbell;
+  readonly serverBell: { ring(): void };
   private readonly control: Int32Array;
   /** The server's PROCESS words, or null if it is in another process. */
   private readonly process: Int32Array | null;
@@ -34,19 +29,27 @@ export class ServerLink {
   private isListening = false;
   private holds = 0;
 
-  /** `lifeline` closes when the server's thread ends. It must stay open as long as this thread uses the admission. */
+  /**
+   * `lifeline` closes when the server's thread ends. It must stay open as long as this thread uses the admission.
+   * `rings` selects the pair of rings in the slot.
+   */
   constructor(
     { control, slot, shared }: Pick<Admission, 'control' | 'slot'> & Partial<Admission>,
     lifeline: MessagePort,
+    rings: 'requests' | 'transactions' = 'requests',
   ) {
     this.control = new Int32Array(control);
     this.process = shared === undefined ? null : new Int32Array(shared.process);
     const words = new Int32Array(slot.words);
     this.callBell = new Doorbell(words, SLOT.callBell);
     this.loopBell = new Doorbell(words, SLOT.loopBell);
-    this.serverBell = new Doorbell(this.control, CONTROL.doorbell);
+    const isMain = rings === 'requests';
+    const [input, output] = isMain
+      ? [slot.replies, slot.requests]
+      : [slot.transactionReplies, slot.transactionRequests];
+    this.serverBell = isMain ? new Doorbell(this.control, CONTROL.doorbell) : transactionBellOf(slot);
     const accept = (channel: Channel): void => this.channels.close(channel);
-    this.channels = new Channels({ input: slot.replies, output: slot.requests, bell: this.serverBell, accept });
+    this.channels = new Channels({ input, output, bell: this.serverBell, accept });
     this.lifeline = lifeline;
     this.canProbe = typeof this.probe() === 'boolean';
   }

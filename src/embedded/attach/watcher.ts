@@ -11,7 +11,7 @@
 
 import { Worker } from 'node:worker_threads';
 import { limitsOfThreads } from '../../env/thread-memory.ts';
-import { type Answer, CONTROL } from './link-memory.ts';
+import { type Answer, CONTROL, SLOT } from './link-memory.ts';
 
 /** `number` names the attached thread in later messages. */
 export type FromWatcher =
@@ -40,7 +40,7 @@ function announce() {
 
 process.on('workerMessage', (port, source) => {
   const number = ++lastNumber;
-  const thread = { port, flagWord: -1 };
+  const thread = { port, flagWord: -1, words: null };
   threads.set(number, thread);
   parentPort.postMessage({ kind: 'came', number, threadId: source });
   // A port reports its end only while it has a listener for messages.
@@ -53,6 +53,8 @@ process.on('workerMessage', (port, source) => {
     // The thread may have died between ringing the server's doorbell and waking the server.
     // No later ring would do that.
     Atomics.notify(control, ${CONTROL.doorbell});
+    // The server may be blocked in a transaction of the thread, where it gets no message.
+    if (thread.words !== null) Atomics.store(thread.words, ${SLOT.hasDied}, 1);
     parentPort.postMessage({ kind: 'left', number, wasReading });
   });
 });
@@ -61,6 +63,7 @@ parentPort.on('message', ({ number, flagWord, answer }) => {
   const thread = threads.get(number);
   if (thread === undefined) return;
   thread.flagWord = flagWord;
+  if (answer !== null) thread.words = new Int32Array(answer.slot.words);
   thread.port.postMessage(answer);
   announce();
 });

@@ -1,10 +1,11 @@
 /** The form of a database that returns promises: `db.async`. db-api.ts describes its methods. */
-import { atCaller } from '../errors.ts';
+import { atCaller, skeinError } from '../errors.ts';
 import { type CallBatch, checkedResults } from './call-batch.ts';
-import type { CommandRunner } from './command-runner.ts';
+import { mayBlock } from './command-forms.ts';
+import type { CommandRunner, LeasedConnection } from './command-runner.ts';
 import { type Call, methodCall, resultOf, wordsCall } from './method-call.ts';
 import { QueuedCommands } from './multi.ts';
-import { releaseRequest } from './request.ts';
+import { type Request, releaseRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import { Messages } from './subscription.ts';
 import { addMethods } from './typed-methods.ts';
@@ -60,10 +61,10 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   }
 
   async watch(keys: unknown, body: (multi: QueuedCommands) => unknown): Promise<unknown> {
-    const connection = this.#view.runner.lease(this.#view.db);
+    const connection = this.#lease();
     try {
       try {
-        await connection.runAsync(ownRequest(this.#view, 'WATCH', keys), this.#signal);
+        await this.#send(connection, ownRequest(this.#view, 'WATCH', keys));
       } catch (error) {
         throw atCaller(error, PromiseDb.prototype.watch);
       }
@@ -88,7 +89,7 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   async #listen(name: string, names: unknown): Promise<Messages> {
     this.#signal?.throwIfAborted();
     const request = ownRequest(this.#view, name, names);
-    const connection = this.#view.runner.lease(this.#view.db);
+    const connection = this.#lease();
     const messages = new Messages(connection, this.#signal);
     try {
       await connection.subscribe(request, request.args.count - 1, messages);
@@ -104,15 +105,33 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   #run(call: Call): Promise<unknown> | null {
     if (call.words === null) return null;
     const request = requestOf(this.#view, call);
-    const result = this.#view.runner.runAsync(request, this.#signal);
+    const result = this.#send(this.#view.runner, request);
     releaseRequest(request);
     return result;
+  }
+
+  #send(runner: Pick<CommandRunner, 'runAsync'>, request: Request): Promise<unknown> {
+    this.#checkUsable();
+    const result = runner.runAsync(request, this.#signal);
+    return mayBlock(request) ? result : this.#view.scope.asyncCalls.add(result);
+  }
+
+  #lease(): LeasedConnection {
+    this.#checkUsable();
+    return this.#view.runner.lease(this.#view.db);
+  }
+
+  #checkUsable(): void {
+    const { transaction, asyncCalls } = this.#view.scope;
+    if (transaction !== null)
+      throw skeinError('SKEIN_INVALID_STATE', 'db.async cannot be part of transaction(). Use the synchronous methods');
+    asyncCalls.checkOpen();
   }
 
   #multi(runner: Pick<CommandRunner, 'runAsync'>): QueuedCommands {
     const exec = async (batch: CallBatch): Promise<unknown> => {
       try {
-        return checkedResults(batch.resultsOf(await runner.runAsync(batch.finish(this.#view), this.#signal)));
+        return checkedResults(batch.resultsOf(await this.#send(runner, batch.finish(this.#view))));
       } catch (error) {
         if (hasReply(error)) error.result = batch.resultsOf(error.result);
         throw atCaller(error, exec);

@@ -1,11 +1,11 @@
-/** Calls that run as one request between MULTI and EXEC, for `multi()` and `transaction()`. */
+/** Calls that run as one request between MULTI and EXEC, for `multi()`. */
 import { isNativeError } from 'node:util/types';
 import { COMMANDS } from '../../features/list.ts';
 import { isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
 import { type Call, resultOf } from './method-call.ts';
 import { Request } from './request.ts';
 import { checkCallable } from './typed-methods.ts';
-import { addressed, type View } from './view.ts';
+import { addressed, syncRunner, type View } from './view.ts';
 
 /** It runs once, and must not run after `add` has thrown. */
 export class CallBatch {
@@ -39,7 +39,7 @@ export class CallBatch {
   /** Runs the calls synchronously. See `resultsOf`. */
   runNow(view: View): unknown[] | null {
     if (this.isAnsweredLater) throw mustWait('another thread answers one of its commands');
-    return this.resultsOf(view.runner.run(this.finish(view)));
+    return this.resultsOf(syncRunner(view).run(this.finish(view)));
   }
 
   /** Returns the result or the error of each call for the reply of EXEC, or null if nothing has run. */

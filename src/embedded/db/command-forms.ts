@@ -50,14 +50,6 @@ export function mayWrite(command: Command): boolean {
   return command.isWrite || (command.isScript && (command.flagBits & FLAG.readonly) === 0);
 }
 
-/** Returns whether `transaction()` runs the command at once and watches its keys, queues it, or refuses it. */
-export function roleInTransaction(command: Command): 'read' | 'write' | null {
-  const { flagBits, spec, isScript, namesNoKeys, fullName } = command;
-  if (mayWrite(command) || /^s?publish$/.test(fullName)) return 'write';
-  // A script may read keys that it does not name.
-  return (flagBits & FLAG.readonly) !== 0 && spec.keys.length > 0 && !isScript && !namesNoKeys ? 'read' : null;
-}
-
 /** Returns true if the reply comes from another thread or server, also inside a transaction. */
 export function isAnsweredLater({ flagBits, fullName, spec, run }: Command): boolean {
   return run !== null ? spec.movesKeys === true : (flagBits & FLAG.admin) !== 0 && !ANSWERED_AT_ONCE.test(fullName);
@@ -68,9 +60,9 @@ export function blocksOnRequest({ spec }: Command): boolean {
   return spec.arguments?.some(({ token }) => token === 'BLOCK') === true;
 }
 
-/** Returns true if the command may block with these arguments. */
-export function blocks(command: Command, args: Args): boolean {
-  if ((command.flagBits & FLAG.blocking) === 0) return false;
+/** Returns true if the request is a single command that may block with its arguments. */
+export function mayBlock({ command, args }: Pick<Request, 'command' | 'args'>): boolean {
+  if (command === null || (command.flagBits & FLAG.blocking) === 0) return false;
   if (!blocksOnRequest(command)) return true;
   // The names after GROUP and STREAMS can be any words.
   for (let i = 1; i < args.count && !args.equalsIgnoreCase(i, 'streams'); i++) {

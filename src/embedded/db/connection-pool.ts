@@ -1,8 +1,13 @@
 /**
- * The connections behind `db.async`. Requests for one database share a connection, and run in the order of the calls. A
- * request that may block or be aborted gets a connection to itself, so that it holds up no other.
+ * The connections behind `db.async`. Requests for one database share a connection. A request that may block or be
+ * aborted gets a connection to itself, because only closing its connection cancels a request.
+ *
+ * Invariant 1: requests run in the order of the calls. The server keeps the order only within a connection, so a request
+ *              is queued here until the earlier requests on other connections have their replies.
+ * Invariant 2: a request that may block starts in its turn, but later requests do not wait for its reply.
  */
-import { blocks } from './command-forms.ts';
+import Denque from 'denque';
+import { mayBlock } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection } from './command-runner.ts';
 import type { Request } from './request.ts';
 import { checkStack } from './stack-check.ts';
@@ -12,39 +17,119 @@ const MAX_IDLE = 4;
 
 export interface PooledConnection extends LeasedConnection {
   readonly isClosed: boolean;
+  /** True if no request waits for its reply. */
+  readonly isIdle: boolean;
+  /** Called synchronously when `isIdle` may have become true, because a synchronous call cannot wait for a promise. */
+  onIdle: () => void;
+}
+
+interface QueuedRequest<Connection> {
+  readonly request: Request;
+  readonly signal: AbortSignal | undefined;
+  readonly leased: Connection | null;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
 }
 
 /** Opens its connections on first use, and replaces closed ones. The caller of `lease` must close what it gets. */
-export class ConnectionPool implements Pick<CommandRunner, 'runAsync' | 'lease'> {
-  private readonly connect: (db: number) => PooledConnection;
-  private readonly shared = new Map<number, PooledConnection>();
-  private readonly idle = new Map<number, PooledConnection[]>();
+export class ConnectionPool<Connection extends PooledConnection> implements Pick<CommandRunner, 'runAsync' | 'lease'> {
+  /**
+   * The connection of the requests that later requests must wait for, or null if there are none. A runner waits for
+   * null before it runs a synchronous request.
+   */
+  active: Connection | null = null;
+  private readonly openConnection: (db: number) => Connection;
+  private readonly shared = new Map<number, Connection>();
+  private readonly idle = new Map<number, Connection[]>();
+  private readonly queue = new Denque<QueuedRequest<Connection>>();
+  private isStarting = false;
 
   /** `connect` returns a new connection to a database, or throws. */
-  constructor(connect: (db: number) => PooledConnection) {
-    this.connect = connect;
+  constructor(connect: (db: number) => Connection) {
+    this.openConnection = connect;
   }
 
-  async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
-    const { command, db } = request;
+  /** True if requests wait for `active` to become idle. */
+  get hasQueuedRequests(): boolean {
+    return !this.queue.isEmpty();
+  }
+
+  runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    return this.submit(request, signal, null);
+  }
+
+  lease(db: number): LeasedConnection {
+    const connection = this.connect(db);
+    return {
+      runAsync: (request, signal) => this.submit(request, signal, connection),
+      subscribe: (request, count, receiver) => connection.subscribe(request, count, receiver),
+      close: () => connection.close(),
+    };
+  }
+
+  private async submit(request: Request, signal: AbortSignal | undefined, leased: Connection | null): Promise<unknown> {
     checkStack(request);
-    // WAIT and WAITAOF count all changes so far, so they need not share a connection with the writes.
-    if (signal === undefined && (command === null || !blocks(command, request.args))) {
+    signal?.throwIfAborted();
+    if (this.queue.isEmpty() && this.mayStart(request, signal, leased)) return this.start(request, signal, leased);
+    const { promise, resolve, reject } = Promise.withResolvers();
+    this.queue.push({ request: request.copy(), signal, leased, resolve, reject });
+    if (signal === undefined) return promise;
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    return promise.finally(() => signal.removeEventListener('abort', abort));
+  }
+
+  private mayStart(request: Request, signal: AbortSignal | undefined, leased: Connection | null): boolean {
+    if (this.active === null || this.active === leased) return true;
+    return leased === null && isShareable(request, signal) && this.active === this.shared.get(request.db);
+  }
+
+  private async start(request: Request, signal: AbortSignal | undefined, leased: Connection | null): Promise<unknown> {
+    const { db } = request;
+    if (leased !== null) return this.send(leased, request, signal);
+    if (isShareable(request, signal)) {
       if (this.shared.get(db)?.isClosed !== false) this.shared.set(db, this.connect(db));
-      return this.shared.get(db)!.runAsync(request);
+      return this.send(this.shared.get(db)!, request, signal);
     }
     const idle = this.idle.get(db)?.filter(({ isClosed }) => !isClosed) ?? [];
     const connection = idle.pop() ?? this.connect(db);
     this.idle.set(db, idle);
     try {
-      return await connection.runAsync(request, signal);
+      return await this.send(connection, request, signal);
     } finally {
       if (this.idle.get(db)!.length < MAX_IDLE) this.idle.get(db)!.push(connection);
       else connection.close();
     }
   }
 
-  lease(db: number): LeasedConnection {
-    return this.connect(db);
+  private send(connection: Connection, request: Request, signal: AbortSignal | undefined): Promise<unknown> {
+    const reply = connection.runAsync(request, signal);
+    if (!connection.isIdle && !mayBlock(request)) this.active = connection;
+    return reply;
   }
+
+  private connect(db: number): Connection {
+    const connection = this.openConnection(db);
+    connection.onIdle = this.startQueued;
+    return connection;
+  }
+
+  private readonly startQueued = (): void => {
+    if (this.isStarting || this.active?.isIdle !== true) return;
+    this.active = null;
+    this.isStarting = true;
+    for (let next = this.queue.peekFront(); next !== undefined; next = this.queue.peekFront()) {
+      const { request, signal, leased, resolve, reject } = next;
+      if (!this.mayStart(request, signal, leased)) break;
+      this.queue.shift();
+      if (signal?.aborted !== true) this.start(request, signal, leased).then(resolve, reject);
+    }
+    this.isStarting = false;
+    this.startQueued();
+  };
+}
+
+/** WAIT and WAITAOF count all changes so far, so they need not share a connection with the writes. */
+function isShareable(request: Request, signal: AbortSignal | undefined): boolean {
+  return signal === undefined && !mayBlock(request);
 }

@@ -1,6 +1,7 @@
 /** The synchronous form of a database, over any CommandRunner. db-api.ts describes its methods. */
 import { FLAG } from '../../engine/api/spec/spec.ts';
 import { atCaller, skeinError } from '../errors.ts';
+import { AsyncCalls } from './async-calls.ts';
 import { PromiseDb } from './async-db.ts';
 import { checkedResults } from './call-batch.ts';
 import { isAnsweredLater, mayWrite } from './command-forms.ts';
@@ -11,14 +12,18 @@ import { QueuedCommands } from './multi.ts';
 import { releaseRequest, takeRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import type { Signature } from './signature.ts';
-import { runTransaction } from './transaction.ts';
+import { runTransaction } from './transactions/transaction.ts';
 import { addMethods } from './typed-methods.ts';
-import { addressed, callNow, describe, ownRequest, runNow, selected, type View } from './view.ts';
+import { addressed, callNow, describe, ownRequest, runNow, selected, syncRunner, type View } from './view.ts';
 
-/** Returns database 0 of a runner, with strings as results. A runner must have only one. */
-export function createDb(runner: CommandRunner): Db {
+/**
+ * Returns database 0 of a runner, with strings as results. A runner must have only one. Its owner closes `asyncCalls`
+ * before the server.
+ */
+export function createDb(runner: CommandRunner, asyncCalls = new AsyncCalls()): Db {
   addMethods(SyncDb, SyncDb.methodOf);
-  return new SyncDb({ runner, scope: { inside: null }, db: 0, wantsBuffers: false }) as unknown as Db;
+  const scope = { isWatching: false, transaction: null, asyncCalls };
+  return new SyncDb({ runner, scope, db: 0, wantsBuffers: false }) as unknown as Db;
 }
 
 class SyncDb extends Scans<Generator<unknown>> {
@@ -56,7 +61,7 @@ class SyncDb extends Scans<Generator<unknown>> {
         for (let i = 0; i < count; i++) request.add(given[i]);
         request.command = command;
         request.writes = writes;
-        const reply = view.runner.run(addressed(request, view, view.wantsBuffers));
+        const reply = syncRunner(view).run(addressed(request, view, view.wantsBuffers));
         releaseRequest(request);
         return shape(reply as never, view.wantsBuffers);
       } catch (error) {
@@ -85,10 +90,10 @@ class SyncDb extends Scans<Generator<unknown>> {
     }
   }
 
-  transaction(body: (transaction: unknown) => unknown): unknown {
+  transaction(body: unknown, options?: unknown): unknown {
     let outcome: ReturnType<typeof runTransaction>;
     try {
-      outcome = runTransaction(this.#view, body);
+      outcome = runTransaction(this.#view, body, options, (view) => new SyncDb(view));
     } catch (error) {
       throw atCaller(error, SyncDb.prototype.transaction);
     }
@@ -98,24 +103,24 @@ class SyncDb extends Scans<Generator<unknown>> {
 
   multi(): QueuedCommands {
     // Any EXEC would end the watch.
-    return this.#multi(() => this.#view.scope.inside !== 'watch');
+    return this.#multi(() => !this.#view.scope.isWatching);
   }
 
   watch(keys: unknown, body: (multi: QueuedCommands) => unknown): unknown {
     const view = this.#view;
     try {
-      if (view.scope.inside === 'watch') throw skeinError('SKEIN_INVALID_STATE', 'Calls of watch() cannot be nested');
+      if (view.scope.isWatching) throw skeinError('SKEIN_INVALID_STATE', 'Calls of watch() cannot be nested');
       runNow(view, ownRequest(view, 'WATCH', keys));
     } catch (error) {
       throw atCaller(error, SyncDb.prototype.watch);
     }
-    view.scope.inside = 'watch';
+    view.scope.isWatching = true;
     let isWatched = true;
     try {
       return body(this.#multi(() => isWatched));
     } finally {
       isWatched = false;
-      view.scope.inside = null;
+      view.scope.isWatching = false;
       runNow(view, ownRequest(view, 'UNWATCH'));
     }
   }

@@ -1,21 +1,19 @@
 /** The types of `server.db`. The package ships them, with all that this file imports. */
-import type { BlockingCommands, Commands, ReadMethod, SetOptions, WriteMethod } from './db-commands.ts';
+import type { BlockingCommands, Commands, NonTransactionalMethod } from './db-commands.ts';
 import type { Integer, List, Reply, Scored, Value } from './values/value-types.ts';
 
 /**
- * How a method gives its result: at once, as a promise, after its transaction, or as an element of a `Multi` that has
+ * How a method gives its result: at once, as a promise, or as an element of a `Multi` that has
  * the results `Done` so far.
  */
-export type Form = 'now' | 'promise' | 'queued' | { done: unknown[]; exec: 'now' | 'promise'; aborted: unknown };
+export type Form = 'now' | 'promise' | { done: unknown[]; exec: 'now' | 'promise'; aborted: unknown };
 export type Result<S, F extends Form, T> = F extends { done: infer Done extends unknown[] }
   ? F extends { exec: infer Exec extends 'now' | 'promise'; aborted: infer Aborted }
     ? Multi<S, Exec, [...Done, T], Aborted>
     : never
   : F extends 'promise'
     ? Promise<T>
-    : F extends 'queued'
-      ? Queued<T>
-      : T;
+    : T;
 
 export interface IteratorOptions {
   /** A glob-style pattern. */
@@ -32,7 +30,7 @@ export interface IteratorOptions {
 export interface Db<S = string> extends Commands<S, 'now'> {
   /** The same database, with Buffers in place of the strings in its results. */
   readonly buffers: Db<Buffer>;
-  /** The same database with promises, for blocking commands, subscriptions, `appendfsync always` and pauses. */
+  /** The same database with promises, for blocking commands, subscriptions and pauses. */
   readonly async: AsyncDb<S>;
   /** Returns another database. This object keeps its own. */
   select(db: number): Db<S>;
@@ -40,11 +38,24 @@ export interface Db<S = string> extends Commands<S, 'now'> {
   call(name: string, ...words: Value[]): Reply<S>;
   call(words: readonly Value[]): Reply<S>;
   /**
-   * Runs `body` as if nobody else used the data meanwhile, and returns what it returns. Its reads return values, and
-   * its writes run together when it has returned. If it throws, nothing is written. It runs again if a key that it has
-   * read has changed, so it should have no other effects.
+   * Runs `body` once, in a serializable transaction, and returns what `body` returns. Every call in `body` returns its
+   * real result and sees the earlier writes, whether it uses the argument or `db`. If `body` throws, all its writes are
+   * rolled back. The server serves nobody else meanwhile, so keep `body` short.
+   *
+   * @throws `SKEIN_TRANSACTION_ABORTED` if the transaction exceeds its timeout or size limit, or the process that owns
+   * the directory ends before the commit. Nothing is written then.
+   * @example
+   * const id = db.transaction((tx) => {
+   *   const id = tx.incr('orders');
+   *   tx.hset(`order:${id}`, { item: 'tea' });
+   *   if (tx.decr('stock:tea') < 0) throw new Error('sold out');
+   *   return id;
+   * });
    */
-  transaction<T>(body: (transaction: Transaction<S>) => T extends PromiseLike<unknown> ? never : T): T;
+  transaction<T>(
+    body: (transaction: Transaction<S>) => T extends PromiseLike<unknown> ? never : T,
+    options?: TransactionOptions,
+  ): T;
   /** Collects commands that run atomically: `multi().incr('a').get('b').exec()`. */
   multi(): Multi<S, 'now'>;
   /**
@@ -82,28 +93,19 @@ export interface AsyncDb<S = string> extends Commands<S, 'promise'>, BlockingCom
   zscanIterator(key: Value, options?: IteratorOptions): AsyncIterableIterator<Scored<S>>;
 }
 
-/**
- * The database inside `transaction()`. It has the methods that write, and those that read keys which they name. A read
- * of a key that an earlier write changes throws `SKEIN_INVALID_STATE`. A write cannot tell whether it will happen, so
- * `setnx` and the like are missing, and `set` takes no condition: decide by a read.
- */
-export interface Transaction<S = string>
-  extends Pick<Commands<S, 'now'>, ReadMethod>,
-    Pick<Commands<S, 'queued'>, Exclude<WriteMethod, 'set' | 'setnx' | 'hsetnx' | 'msetnx' | 'renamenx'>>,
-    Pick<Db<S>, 'hscanIterator' | 'sscanIterator' | 'zscanIterator'> {
-  readonly buffers: Transaction<Buffer>;
-  set(key: Value, value: Value, options?: PlainSetOptions & { get?: false }): Queued<'OK'>;
-  set(key: Value, value: Value, options: PlainSetOptions): Queued<S | 'OK' | null>;
-  call(name: string, ...words: Value[]): Reply<S> | Queued<Reply<S>>;
-  call(words: readonly Value[]): Reply<S> | Queued<Reply<S>>;
+export interface TransactionOptions {
+  /** The time in ms after which the transaction is rolled back. The default is 4000. */
+  timeout?: number;
 }
 
-type PlainSetOptions = SetOptions & Partial<Record<'nx' | 'xx' | 'ifeq' | 'ifne' | 'ifdeq' | 'ifdne', never>>;
-
-/** A write of a transaction. It is always truthy, whatever its result will be. */
-export interface Queued<T> {
-  /** It throws until the transaction has run. */
-  readonly result: T;
+/**
+ * The database inside `transaction()`. Its methods throw `SKEIN_INVALID_STATE` after the transaction has ended. A `Db`
+ * is assignable to this type, so a function that takes a `Transaction` works with both.
+ */
+export interface Transaction<S = string>
+  extends Omit<Db<S>, NonTransactionalMethod | 'async' | 'multi' | 'watch' | 'buffers' | 'select'> {
+  readonly buffers: Transaction<Buffer>;
+  select(db: number): Transaction<S>;
 }
 
 /** Commands that run atomically at `exec`. Each method adds one, and returns this object. */

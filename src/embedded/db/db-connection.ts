@@ -2,7 +2,8 @@
 
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
 import { type CodedError, skeinError } from '../errors.ts';
-import type { LeasedConnection, PushReceiver } from './command-runner.ts';
+import type { PushReceiver } from './command-runner.ts';
+import type { PooledConnection } from './connection-pool.ts';
 import { replyValue, withCause } from './reply-values.ts';
 import type { Request } from './request.ts';
 
@@ -37,8 +38,9 @@ interface Pending {
  * A connection on which the form with promises sends its requests. It speaks RESP3 over any stream, and matches replies
  * to requests. It serves one database, and stays closed once its stream has ended.
  */
-export class DbConnection implements LeasedConnection {
+export class DbConnection implements PooledConnection {
   isClosed = false;
+  onIdle = (): void => {};
   private readonly stream: ByteStream;
   private readonly closedError: () => Error;
   private readonly input = new ReplySplitter();
@@ -48,9 +50,10 @@ export class DbConnection implements LeasedConnection {
   private pushesAsBuffers = false;
   private readonly db: number;
   /**
-   * It is not null until SELECT has succeeded. A request that was sent earlier would run in database 0 if SELECT fails.
+   * The requests that wait for the reply to SELECT, or null after that reply. If they were sent at once, they would run
+   * in database 0 after a failed SELECT.
    */
-  private selected: Promise<unknown> | null = null;
+  protected unsent: Buffer[] | null = null;
 
   /**
    * All requests must be for database `db`. `closedError` makes the error for those that the end of the stream leaves
@@ -64,12 +67,15 @@ export class DbConnection implements LeasedConnection {
     stream.on('error', (error) => this.end(error));
     stream.on('end', () => this.close());
     stream.on('close', () => this.close());
-    this.send(hello, 1, false).catch((error) => this.end(error));
-    if (db !== 0) this.selected = this.send(Buffer.from(`SELECT ${db}\r\n`), 1, false);
-    this.selected?.then(
-      () => (this.selected = null),
-      (error) => this.end(error),
-    );
+    const fail = (error: unknown): void => this.end(error);
+    this.enqueue(hello, 1, false, () => {}, fail);
+    if (db === 0) return;
+    this.enqueue(Buffer.from(`SELECT ${db}\r\n`), 1, false, () => this.sendUnsent(), fail);
+    this.unsent = [];
+  }
+
+  get isIdle(): boolean {
+    return this.first === null;
   }
 
   /** An abort closes the connection, which takes back a command that waits. */
@@ -95,20 +101,29 @@ export class DbConnection implements LeasedConnection {
 
   private sendRequest(request: SentRequest, replies: number): Promise<unknown> {
     const bytes = request.copyBytes();
-    const { wantsBuffers } = request;
-    if (this.selected === null) return this.send(bytes, replies, wantsBuffers);
-    return this.selected.then(() => this.send(bytes, replies, wantsBuffers));
+    return new Promise((resolve, reject) => this.enqueue(bytes, replies, request.wantsBuffers, resolve, reject));
   }
 
-  private send(bytes: Buffer, replies: number, wantsBuffers: boolean): Promise<unknown> {
-    if (this.isClosed) return Promise.reject(this.closedError());
-    return new Promise((resolve, reject) => {
-      const pending = { replies, wantsBuffers, cause: undefined, resolve, reject, next: null };
-      if (this.first === null) this.first = pending;
-      else this.last!.next = pending;
-      this.last = pending;
-      this.stream.write(bytes);
-    });
+  private enqueue(
+    bytes: Buffer,
+    replies: number,
+    wantsBuffers: boolean,
+    resolve: Pending['resolve'],
+    reject: Pending['reject'],
+  ): void {
+    if (this.isClosed) return reject(this.closedError());
+    const pending = { replies, wantsBuffers, cause: undefined, resolve, reject, next: null };
+    if (this.first === null) this.first = pending;
+    else this.last!.next = pending;
+    this.last = pending;
+    if (this.unsent === null) this.stream.write(bytes);
+    else this.unsent.push(bytes);
+  }
+
+  private sendUnsent(): void {
+    const unsent = this.unsent!;
+    this.unsent = null;
+    for (const bytes of unsent) this.stream.write(bytes);
   }
 
   private onBytes(bytes: Buffer): void {
@@ -143,6 +158,7 @@ export class DbConnection implements LeasedConnection {
     this.first = pending.next;
     if (hasFailed) pending.reject(withCause(value as CodedError, pending.cause));
     else pending.resolve(value);
+    if (this.first === null) this.onIdle();
   }
 
   /** Closes the connection. Requests without a reply reject with `error`. */
@@ -152,5 +168,6 @@ export class DbConnection implements LeasedConnection {
     this.stream.destroy();
     for (; this.first !== null; this.first = this.first.next) this.first.reject(error);
     this.receiver?.onClosed(error as Error);
+    this.onIdle();
   }
 }

@@ -14,8 +14,7 @@ import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ANSWERED } from '../../engine/api/session/verdict.ts';
 import { LOADING } from '../../engine/dispatch/gate.ts';
-import { recordWaits } from '../../engine/dispatch/replies/durability-waits.ts';
-import { SEVERAL_SHARDS } from '../../engine/dispatch/shard-router.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { sleep } from '../../env/pauses.ts';
 import { Args } from '../../resp/args.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
@@ -25,21 +24,20 @@ import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { ACCEPTOR, PAUSE_BITS, PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
-import { ConnectionStream } from '../adapters/connection-stream.ts';
-import { linkInThread } from '../adapters/pipe-links.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
-import { replyError, skeinError } from '../errors.ts';
+import { replyError, serverClosed, skeinError } from '../errors.ts';
 import { mustWait } from './command-forms.ts';
-import type { CommandRunner, LeasedConnection } from './command-runner.ts';
+import type { CommandRunner, LeasedConnection, RunBody } from './command-runner.ts';
 import { ConnectionPool } from './connection-pool.ts';
-import { type ByteStream, DbConnection } from './db-connection.ts';
 import { GetFastPath } from './get-fast-path.ts';
+import { LocalConnection } from './local-connection.ts';
 import { LoopUpkeep } from './loop-upkeep.ts';
 import { makeOwnClient } from './own-client.ts';
 import { replyValue, withCause } from './reply-values.ts';
-import type { Request } from './request.ts';
+import { Request } from './request.ts';
 import { checkSize, SMALL_BYTES } from './request-size.ts';
 import { checkStack } from './stack-check.ts';
+import { LocalTransaction } from './transactions/local-transaction.ts';
 
 /** A call gives up if it could not begin within this time. */
 const MAX_WAIT_MS = 5000;
@@ -47,6 +45,9 @@ const MAX_WAIT_MS = 5000;
 const EAGER_ATTEMPTS = 16;
 const SLEEP_MS = 0.1;
 const MINUS = 45;
+const [MULTI, EXEC] = [Args.of('MULTI'), Args.of('EXEC')];
+/** Stands for a transaction where a request is needed. */
+const TRANSACTION_REQUEST = new Request();
 const INTERRUPTED = 'UNKNOWN The server is too busy to finish the command. Some of its steps may have run';
 
 /**
@@ -57,7 +58,7 @@ export class LocalRunner implements CommandRunner {
   private readonly worker: WorkerThread;
   private readonly host: EmbeddedHost;
   private readonly upkeep: LoopUpkeep;
-  private readonly pool: ConnectionPool;
+  private readonly pool: ConnectionPool<LocalConnection>;
   private readonly fastPath: GetFastPath;
   /** With `rename-command`, only the dispatcher knows which command a name stands for. */
   private readonly hasRenames: boolean;
@@ -80,11 +81,10 @@ export class LocalRunner implements CommandRunner {
     this.fastPath = new GetFastPath(worker);
     this.hasRenames = worker.settings.text('rename-command') !== '';
     this.databases = worker.settings.number('databases');
-    const connect = (): ByteStream => {
+    this.pool = new ConnectionPool((db) => {
       if (host.hasEnded) throw this.closedError();
-      return new ConnectionStream(linkInThread(this.worker, makeOwnClient));
-    };
-    this.pool = new ConnectionPool((db) => new DbConnection(connect(), db, () => this.closedError()));
+      return new LocalConnection(this.worker, db, () => this.closedError());
+    });
     // The program may keep its `db`. Each call asks `hasEnded` before it uses one of these.
     host.afterThreads(() => Object.assign(this, { worker: null, upkeep: null, fastPath: null, connection: null }));
   }
@@ -100,13 +100,13 @@ export class LocalRunner implements CommandRunner {
   }
 
   run(request: Request): unknown {
-    const { worker } = this;
     checkStack(request);
-    if (this.isRunning || this.host.hasEnded || worker.executor.ctx.inScript) throw this.unusableError();
+    this.checkUsable();
     if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
     if (request.db >= this.databases) throw replyError('ERR DB index is out of range');
     this.isRunning = true;
     try {
+      if (this.pool.active !== null) this.awaitAsyncCalls();
       const { command } = request;
       if (command === this.fastPath.command && !request.wantsBuffers && !this.hasRenames)
         return this.runGet(this.begin(request), request);
@@ -118,12 +118,69 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
+  transaction(timeoutMs: number, body: RunBody): void {
+    checkStack(TRANSACTION_REQUEST);
+    this.checkUsable();
+    this.isRunning = true;
+    const transaction = new LocalTransaction(this.worker, this.host, timeoutMs, body, (error) => this.failure(error));
+    let session: Session | undefined;
+    try {
+      if (this.pool.active !== null) this.awaitAsyncCalls();
+      session = this.begin(TRANSACTION_REQUEST);
+      session.transactionBody = transaction.run;
+      this.runOne(session, { command: null, args: MULTI, wantsBuffers: false });
+      this.runOne(session, { command: null, args: EXEC, wantsBuffers: false });
+    } catch (error) {
+      throw transaction.abortError ?? error;
+    } finally {
+      if (session !== undefined) session.transactionBody = null;
+      // EXEC leaves MULTI open if rename-command has removed it.
+      if (!this.host.hasEnded) session?.endMulti();
+      this.isRunning = false;
+    }
+  }
+
+  /** True while the function of `transaction()` may be running, with all latches held. */
+  get isInTransaction(): boolean {
+    return this.connection !== null && this.connection.session.transactionBody !== null;
+  }
+
+  private checkUsable(): void {
+    if (this.isRunning || this.host.hasEnded || this.worker.executor.ctx.inScript) throw this.unusableError();
+  }
+
+  /** Does the event loop's work until the earlier calls of `db.async` have run. Throws if they cannot run now. */
+  private awaitAsyncCalls(): void {
+    const { pool, worker } = this;
+    const { uptimeMs } = worker.host.clock;
+    let waitsSinceMs = Number.NaN;
+    for (let { active } = pool; active !== null && (pool.hasQueuedRequests || !active.hasRunAll); { active } = pool) {
+      const progress = this.progress;
+      this.guarded(() => {
+        this.upkeep.run();
+        this.upkeep.serveOthers();
+        active.poll();
+      });
+      if (this.progress !== progress || pool.active !== active || Number.isNaN(waitsSinceMs)) {
+        waitsSinceMs = uptimeMs();
+        continue;
+      }
+      if (active.awaitsEventLoop) throw mustWait('earlier calls of db.async wait for a command for operators');
+      const obstacle = this.obstacleOf(active.isParked, true, uptimeMs() - waitsSinceMs);
+      if (obstacle !== null) throw obstacle;
+      sleep(SLEEP_MS);
+    }
+  }
+
+  /** A number that increases whenever a command begins, or a long command completes a step. */
+  private get progress(): number {
+    return this.worker.counters[COUNTER.commandsProcessed] + this.worker.dispatcher.slices;
+  }
+
   private begin(request: Request): Session {
     if (this.upkeep.isDue() || this.connection === null) this.refresh();
     const { session } = this.connection!;
     session.db = request.db;
-    if (request.writes && this.worker.durability.journals[0].enabled && this.waitsForSync(request))
-      throw mustWait('its reply has to wait for the disk (appendfsync always)');
     return session;
   }
 
@@ -174,7 +231,10 @@ export class LocalRunner implements CommandRunner {
   }
 
   /** Runs the last command of the request, and returns its reply as a value. */
-  private runOne(session: Session, { command, args, wantsBuffers }: Request): unknown {
+  private runOne(
+    session: Session,
+    { command, args, wantsBuffers }: Pick<Request, 'command' | 'args' | 'wantsBuffers'>,
+  ): unknown {
     const { reply } = this.worker;
     const start = reply.pos;
     if (!this.dispatch(session, command, args)) return replyValue(this.awaitReply(session), 0, wantsBuffers);
@@ -242,19 +302,24 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Writes the journals that the reply shows. Returns true if it need not wait for anything else. */
+  /** Writes the journals that the reply shows, and syncs them after a write under `always`. Returns true if it need not wait for anything else. */
   private isStored(): boolean {
     const { durability, executor } = this.worker;
     const { batch, ctx } = executor;
+    let mustSync = false;
     for (let i = 0; i < batch.touchedCount; i++) {
       const shard = batch.touched[i];
       const journal = durability.journals[shard];
       if (!journal.enabled) continue;
       if (!journal.drain() || durability.diskBroken()) return false;
       const needsSync = batch.waits[shard] !== 0 && (durability.isAlways(shard) || ctx.rules?.hasAlways === true);
-      if (needsSync && journal.durable() < Math.min(batch.shown[shard], journal.head())) return false;
+      if (!needsSync || journal.durable() >= Math.min(batch.shown[shard], journal.head())) continue;
+      // A read must be able to give up, so it leaves the sync to the journal thread.
+      if (!batch.wrote) return false;
+      durability.control.requestSyncOf(shard);
+      mustSync = true;
     }
-    return true;
+    return !mustSync || durability.syncBlocking();
   }
 
   /** Wakes the clients that the command has served, subscribers, and replicas. */
@@ -281,7 +346,9 @@ export class LocalRunner implements CommandRunner {
         waitsSinceMs = uptimeMs();
         attempt = 0;
       }
-      const obstacle = this.obstacleOf(session, uptimeMs() - waitsSinceMs);
+      // A write that has run cannot be taken back, so its caller must wait for the disk.
+      const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
+      const obstacle = this.obstacleOf(session.parked, mayGiveUp, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) {
         const begun =
           worker.dispatcher.slices === slicesBefore ? null : worker.executor.commands.byId[session.lastCommand];
@@ -308,13 +375,11 @@ export class LocalRunner implements CommandRunner {
   }
 
   /** Returns the error with which a call gives up after it has waited for `waitedMs`, or null if it goes on waiting. */
-  private obstacleOf(session: Session, waitedMs: number): Error | null {
+  private obstacleOf(isParked: boolean, mayGiveUp: boolean, waitedMs: number): Error | null {
     // These states end only when the event loop turns.
-    const bits = session.parked ? this.worker.access.stateBits() : 0;
+    const bits = isParked ? this.worker.access.stateBits() : 0;
     if ((bits & PAUSE_BITS) !== 0) return mustWait('clients are paused');
     if ((bits & STATE.briefLoad) !== 0) return replyError(LOADING);
-    // A write that has run cannot be taken back. It waits only for a write to a file that another thread has begun.
-    const mayGiveUp = session.parked || this.connection!.output.heldOutputs[0]?.wrote === false;
     return mayGiveUp && waitedMs > MAX_WAIT_MS ? mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`) : null;
   }
 
@@ -322,30 +387,6 @@ export class LocalRunner implements CommandRunner {
   private giveUp(error: Error): Error {
     this.connection?.close();
     return error;
-  }
-
-  /** Returns true if the reply of this write would have to wait for a sync. */
-  private waitsForSync({ command, args, db }: Request): boolean {
-    const { durability, executor } = this.worker;
-    const { ctx, router } = executor;
-    ctx.refreshRules();
-    const isAlways = durability.journals.some(({ shard }) => durability.isAlways(shard));
-    if (ctx.rules === null || !(isAlways || ctx.rules.hasAlways)) return isAlways;
-    if (command === null || command.run === null) return true;
-    args.located = 0;
-    if (!command.arityFits(args.count) || router.route(command, args, db) < SEVERAL_SHARDS) return false;
-    return this.hasSyncedKey(command, args, db);
-  }
-
-  /** Applies the durability rules to the keys of a command that has been routed. */
-  private hasSyncedKey(command: Command, args: Args, db: number): boolean {
-    const { durability, executor } = this.worker;
-    const { ctx, router } = executor;
-    const waits = new Uint8Array(durability.journals.length);
-    const keys = router.keysOf(command, args);
-    ctx.db = db;
-    recordWaits(ctx, durability.journals, command, args, router.keyArgs, keys, waits);
-    return waits.includes(1);
   }
 
   private guarded(run: () => void): void {
@@ -375,8 +416,7 @@ export class LocalRunner implements CommandRunner {
 
   private closedError(): Error {
     // A server with a journal closes its connections some time before its end.
-    if (this.host.hasEnded || this.worker.access.process[PROCESS.stopping] !== 0)
-      return skeinError('SKEIN_SERVER_CLOSED', 'The server has ended');
+    if (this.host.hasEnded || this.worker.access.process[PROCESS.stopping] !== 0) return serverClosed();
     return skeinError(
       'SKEIN_CONNECTION_CLOSED',
       'CLIENT KILL or a limit has closed the connection. A command that was under way may have run',

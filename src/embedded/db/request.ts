@@ -37,7 +37,7 @@ interface Utf8Writes {
 
 /** One command, or a transaction: MULTI, its commands, and EXEC. Its bytes are buf[0, end). */
 export class Request {
-  buf: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
+  buf: Buffer;
   end = 0;
   /** The number of commands, and so of replies. */
   frames = 0;
@@ -45,7 +45,7 @@ export class Request {
   mostWords = 0;
   longestWordBytes = 0;
   /** The arguments of the last command. */
-  readonly args = new Args();
+  readonly args: Args;
   /** The only command. It is null for a transaction and for an unknown command. */
   command: Command | null = null;
   /** True if it may change data: a write, a script that is not read-only, or a transaction with one of them. */
@@ -59,8 +59,9 @@ export class Request {
   private firstCount = 0;
   private firstEnd = 0;
 
-  constructor() {
-    this.args.buf = this.buf;
+  constructor(buf: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES), args?: Args) {
+    this.buf = buf;
+    this.args = args ?? Object.assign(new Args(), { buf });
   }
 
   /** False if it holds on to much memory. */
@@ -107,6 +108,13 @@ export class Request {
   /** Returns a copy of its bytes. */
   copyBytes(): Buffer {
     return copyOf(this.buf, 0, this.end);
+  }
+
+  /** Returns a copy without spare capacity, for sending later. Nothing may be added to the copy. */
+  copy(): Request {
+    const { end, frames, command, writes, db, wantsBuffers } = this;
+    const copy = new Request(this.copyBytes(), this.args.copyOwned());
+    return Object.assign(copy, { end, frames, command, writes, db, wantsBuffers });
   }
 
   private beginFrame(count: number): void {

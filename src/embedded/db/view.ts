@@ -2,17 +2,27 @@
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
-import { blocks, isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
+import type { AsyncCalls } from './async-calls.ts';
+import { isAnsweredLater, mayBlock, mayWrite, mustWait } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
 import { type Call, resultOf } from './method-call.ts';
 import { isWord } from './method-words.ts';
 import { type Request, releaseRequest, takeRequest } from './request.ts';
+import type { ActiveTransaction } from './transactions/transaction.ts';
 import { checkCallable } from './typed-methods.ts';
+
+/** The state that all views of one runner share. */
+interface Scope {
+  /** True while the function of `watch()` runs. */
+  isWatching: boolean;
+  /** The open transaction. All synchronous calls run in it. */
+  transaction: ActiveTransaction | null;
+  readonly asyncCalls: AsyncCalls;
+}
 
 export interface View {
   readonly runner: CommandRunner;
-  /** The method whose function is running. All views of a runner share this, as they share its watched keys. */
-  readonly scope: { inside: 'watch' | 'transaction' | null };
+  readonly scope: Scope;
   readonly db: number;
   readonly wantsBuffers: boolean;
 }
@@ -31,13 +41,15 @@ export function describe(name: string, { db, wantsBuffers }: View): string {
   return `${name} { database: ${db}${wantsBuffers ? ', buffers: true' : ''} }`;
 }
 
-/**
- * Says where a request runs, and how its reply is wanted. Returns it. Throws SKEIN_INVALID_STATE in the function of a
- * transaction: the request would not be part of it, and would run again with each attempt.
- */
+/** Returns what runs the synchronous requests of a view. Throws SKEIN_SERVER_CLOSED after `close()` was called. */
+export function syncRunner({ runner, scope }: View): Pick<CommandRunner, 'run'> {
+  if (scope.transaction !== null) return scope.transaction;
+  scope.asyncCalls.checkOpen();
+  return runner;
+}
+
+/** Sets the database of a request and the type of the strings in its reply. Returns the request. */
 export function addressed(request: Request, view: View, wantsBuffers: boolean): Request {
-  if (view.scope.inside === 'transaction')
-    throw skeinError('SKEIN_INVALID_STATE', 'Inside transaction(), use the argument of its function in place of db');
   request.db = view.db;
   request.wantsBuffers = wantsBuffers;
   return request;
@@ -65,9 +77,12 @@ export function ownRequest(view: View, name: string, names: unknown = []): Reque
 }
 
 /** Runs a request synchronously, releases it, and returns its reply. */
-export function runNow({ runner }: View, request: Request): unknown {
+export function runNow(view: View, request: Request): unknown {
   const { command } = request;
-  if (command !== null && (blocks(command, request.args) || isAnsweredLater(command)))
+  const runner = syncRunner(view);
+  // In a transaction no command waits, and the server refuses those that another thread would answer.
+  const mayWait = command !== null && runner === view.runner;
+  if (mayWait && (mayBlock(request) || isAnsweredLater(command)))
     throw mustWait(`${command.fullName.replace('|', ' ').toUpperCase()} may have to wait for its reply`);
   const reply = runner.run(request);
   releaseRequest(request);

@@ -12,10 +12,12 @@
  * Invariant 1: number 1 of a session only begins it. So a request whose record is gone is refused, and not run again.
  */
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
-import { type ServerLink, serverClosed } from '../attach/server-link.ts';
+import { randomHex } from '../../env/random.ts';
+import { JOINED_SESSION } from '../../storage/keyspace/own-keys.ts';
+import type { ServerLink } from '../attach/server-link.ts';
 import { errorText, isFailure, replyValue } from '../db/reply-values.ts';
 import { Request } from '../db/request.ts';
-import { replyError, skeinError } from '../errors.ts';
+import { replyError, serverClosed, skeinError } from '../errors.ts';
 import { EXEC, MULTI, type Outgoing } from './outgoing.ts';
 import { Wire, type WireListener } from './wire.ts';
 
@@ -25,6 +27,11 @@ export type Steps<Result> = Generator<void, Result, void>;
 export interface OnceSession {
   readonly name: string;
   number: number;
+}
+
+/** Returns a session with a name that no other process has. */
+export function newOnceSession(): OnceSession {
+  return { name: JOINED_SESSION + randomHex(8), number: 1 };
 }
 
 export interface DeliveryListener extends WireListener {
@@ -214,7 +221,8 @@ function encoded(...words: (string | number)[]): Buffer {
   return scratch.copyBytes();
 }
 
-function unknownOutcome(text: string, refusal?: string): Error {
+/** Returns the error for a call whose outcome nobody can know. `refusal` is the error reply that shows this. */
+export function unknownOutcome(text: string, refusal?: string): Error {
   const options = refusal === undefined ? undefined : { cause: replyError(refusal) };
   return skeinError('SKEIN_OUTCOME_UNKNOWN', `The owner of the directory has ended during the call. ${text}`, options);
 }

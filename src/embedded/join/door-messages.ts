@@ -5,6 +5,8 @@
  *            proved, with its settings ──► owner, once it serves: welcome
  *            The connection stays, for ping and pong. Its end tells the joiner that the owner is gone.
  *   db       joiner: db, with the token ──► owner: `+<its id>`. Then RESP3, with all rights
+ *   transactions   joiner: transactions, with the token ──► owner: gateway, once that listens (gateway-thread.ts). The
+ *            joiner sends the same message there, followed by those of transaction-messages.ts
  *   client   joiner: client, with the token. Then RESP, as on a port
  */
 import net from 'node:net';
@@ -29,7 +31,7 @@ export type ToOwner =
   /** `thread` is that of the program that joins. */
   | { kind: 'proved'; thread: string; settings: ExplicitSettings }
   | { kind: 'ping' }
-  | { kind: 'db' | 'client'; token: string };
+  | { kind: 'db' | 'client' | 'transactions'; token: string };
 
 export interface Welcome {
   readonly kind: 'welcome';
@@ -46,7 +48,7 @@ export interface Welcome {
 export type FromOwner =
   | Welcome
   | { kind: 'prove'; nonce: string; secret: string }
-  | { kind: 'pong' }
+  | { kind: 'pong' | 'gateway' }
   | { kind: 'refusal'; text: string };
 
 /** What a process that has joined needs for further connections. */
@@ -61,7 +63,7 @@ export function sendMessage(socket: net.Socket, message: ToOwner | FromOwner): v
 }
 
 /** Opens a connection to the owner. The caller must handle the event 'error'. */
-export function enter({ address, token }: Entrance, kind: 'db' | 'client'): net.Socket {
+export function enter({ address, token }: Entrance, kind: 'db' | 'client' | 'transactions'): net.Socket {
   const socket = net.connect(address);
   sendMessage(socket, { kind, token });
   return socket;

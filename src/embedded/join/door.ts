@@ -18,6 +18,7 @@ import type { EmbeddedHost } from '../embedded-host.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { FAREWELL, nextMessage, PROTOCOL, sendMessage, THIS_THREAD, type ToOwner } from './door-messages.ts';
 import { DoorPath, type Place, proofPath } from './door-path.ts';
+import { Gateway } from './gateway.ts';
 import { explicitSettings, settingsConflict } from './shared-settings.ts';
 
 /** What CLIENT LIST shows. */
@@ -41,6 +42,7 @@ export class Door {
   /** What waits until the server serves. */
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
   private served: Served | null = null;
+  private gateway: Gateway | null = null;
   private secret = '';
 
   constructor(place: Place, loaded: LoadedSettings, host: EmbeddedHost) {
@@ -88,6 +90,8 @@ export class Door {
       return this.whenServing(socket, (served) => this.serveDb(socket, served));
     else if (message?.kind === 'client' && message.token === this.token)
       return this.whenServing(socket, ({ server }) => relay(socket, server.connect()));
+    else if (message?.kind === 'transactions' && message.token === this.token)
+      return this.whenServing(socket, (served) => void this.openGateway(socket, served));
     socket.destroySoon();
   }
 
@@ -137,6 +141,20 @@ export class Door {
       this.waiting.delete(socket);
       run(served);
     }
+  }
+
+  /** Tells a joined process that the gateway listens, or why it cannot. */
+  private async openGateway(socket: net.Socket, { acceptor, worker }: Served): Promise<void> {
+    const { host, place, token } = this;
+    const mayBegin = (): boolean => !acceptor.shutdown.hasBegun;
+    this.gateway ??= new Gateway({ host, worker, place, token, clientName: CLIENT_NAME, mayBegin });
+    try {
+      await this.gateway.open();
+      sendMessage(socket, { kind: 'gateway' });
+    } catch (error) {
+      sendMessage(socket, { kind: 'refusal', text: String(error) });
+    }
+    socket.destroySoon();
   }
 
   private serveDb(socket: net.Socket, { acceptor, worker }: Served): void {

@@ -1,16 +1,17 @@
 /** The CommandRunner of a process that has joined the owner of its directory. */
 import type { AttachedRunner } from '../attach/attached-runner.ts';
-import { type ServerLink, serverClosed } from '../attach/server-link.ts';
-import { blocks } from '../db/command-forms.ts';
-import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
+import type { ServerLink } from '../attach/server-link.ts';
+import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, type SizeLimits, SMALL_BYTES } from '../db/request-size.ts';
 import { checkStack } from '../db/stack-check.ts';
+import { serverClosed } from '../errors.ts';
+import { JoinedTransactions } from './joined-transactions.ts';
 import type { Pulse } from './link-data.ts';
 import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts';
 
-/** Sends all requests through the link thread. After `drain` or the link's end it throws SKEIN_SERVER_CLOSED. */
+/** Sends all requests through the link thread. After the link's end it throws SKEIN_SERVER_CLOSED. */
 export class JoinedRunner implements CommandRunner {
   /** See CommandRunner. */
   epoch = 0;
@@ -20,10 +21,8 @@ export class JoinedRunner implements CommandRunner {
   private own: AttachedRunner | null = null;
   private readonly link: ServerLink;
   private readonly connection: OwnerConnection;
-  private readonly pool: ConnectionPool;
-  /** The calls of `runAsync` that have no answer yet, and do not block. */
-  private unanswered = 0;
-  private drained: PromiseWithResolvers<void> | null = null;
+  private readonly pool: ConnectionPool<OwnerConnection>;
+  private readonly transactions: JoinedTransactions;
 
   constructor(link: ServerLink, pulse: Pulse) {
     const onGreeting = (id: string): void => {
@@ -34,6 +33,14 @@ export class JoinedRunner implements CommandRunner {
     this.link = link;
     this.connection = new OwnerConnection(deps);
     this.pool = new ConnectionPool(() => new OwnerConnection(deps));
+    const watchWait = (mayHaveCommitted: boolean): (() => void) => {
+      const startTick = pulse.ticks;
+      return () => {
+        if (pulse.isOverdue(startTick)) throw pulse.timeoutError(mayHaveCommitted);
+      };
+    };
+    const checkRequest = (request: Request): void => this.check(request);
+    this.transactions = new JoinedTransactions({ link, checkRequest, watchWait }, this.connection);
   }
 
   /**
@@ -46,41 +53,43 @@ export class JoinedRunner implements CommandRunner {
   }
 
   run(request: Request): unknown {
-    checkStack(request);
     this.check(request);
+    this.awaitAsyncCalls();
     return (this.own ?? this.connection).run(request);
   }
 
-  runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
-    return this.runOn(this.pool, request, signal);
+  transaction(timeoutMs: number, body: RunBody): void {
+    this.check();
+    this.awaitAsyncCalls();
+    if (this.own === null) this.transactions.run(timeoutMs, body);
+    else this.own.transaction(timeoutMs, body);
+  }
+
+  /** Blocks until the earlier calls of `db.async` have their replies, so that a synchronous call cannot overtake them. */
+  private awaitAsyncCalls(): void {
+    const { link, pool } = this;
+    if (pool.active === null) return;
+    link.waitUntil(() => {
+      pool.active?.checkPulse();
+      return pool.active === null;
+    });
+  }
+
+  async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
+    this.check(request);
+    return this.pool.runAsync(request, signal);
   }
 
   lease(db: number): LeasedConnection {
     this.check();
     const connection = this.pool.lease(db);
     return {
-      runAsync: (request, signal) => this.runOn(connection, request, signal),
-      subscribe: (request, count, receiver) => connection.subscribe(request, count, receiver),
-      close: () => connection.close(),
+      ...connection,
+      runAsync: async (request, signal) => {
+        this.check(request);
+        return connection.runAsync(request, signal);
+      },
     };
-  }
-
-  private async runOn(way: Pick<CommandRunner, 'runAsync'>, request: Request, signal?: AbortSignal): Promise<unknown> {
-    this.check(request);
-    if (request.command !== null && blocks(request.command, request.args)) return way.runAsync(request, signal);
-    this.unanswered++;
-    try {
-      return await way.runAsync(request, signal);
-    } finally {
-      if (--this.unanswered === 0) this.drained?.resolve();
-    }
-  }
-
-  /** Refuses new calls, and resolves when the earlier ones have their answers, except those that block. */
-  drain(): Promise<void> {
-    this.drained ??= Promise.withResolvers();
-    if (this.unanswered === 0) this.drained.resolve();
-    return this.drained.promise;
   }
 
   /** Fails what still waits. Call it when the link thread has ended. */
@@ -91,7 +100,9 @@ export class JoinedRunner implements CommandRunner {
   }
 
   private check(request?: Request): void {
-    if (this.drained !== null || this.link.isClosed) throw serverClosed();
-    if (request !== undefined && request.end > SMALL_BYTES) checkSize(request, { number: (name) => this.limits[name] });
+    if (this.link.isClosed) throw serverClosed();
+    if (request === undefined) return;
+    checkStack(request);
+    if (request.end > SMALL_BYTES) checkSize(request, { number: (name) => this.limits[name] });
   }
 }

@@ -5,10 +5,11 @@ import { newThread } from '../../env/new-thread.ts';
 import { realNow } from '../../env/real-time.ts';
 import { AttachedRunner } from '../attach/attached-runner.ts';
 import { createControl, createSlot } from '../attach/link-memory.ts';
-import { ServerLink, serverClosed } from '../attach/server-link.ts';
+import { ServerLink } from '../attach/server-link.ts';
+import { AsyncCalls } from '../db/async-calls.ts';
 import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
-import { receivedError, skeinError } from '../errors.ts';
+import { receivedError, serverClosed, skeinError } from '../errors.ts';
 import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
 import { urlOf } from '../server-address.ts';
 import { SharedClock } from '../shared-clock.ts';
@@ -61,6 +62,7 @@ class JoinedServer implements SkeinServer {
   private readonly hasFixedPort: boolean;
   private joined!: Extract<FromLink, { kind: 'joined' }>;
   private readonly clients = new Set<Duplex>();
+  private readonly asyncCalls = new AsyncCalls();
   private ownDb: Db | null = null;
   private hasEnded = false;
   /** Why the link has ended, or null if it was closed. */
@@ -136,7 +138,7 @@ class JoinedServer implements SkeinServer {
   }
 
   get db(): Db {
-    return (this.ownDb ??= createDb(this.runner));
+    return (this.ownDb ??= createDb(this.runner, this.asyncCalls));
   }
 
   connect(): Duplex {
@@ -164,7 +166,7 @@ class JoinedServer implements SkeinServer {
 
   async close(): Promise<void> {
     const wasRunning = !this.hasEnded;
-    await this.runner.drain();
+    await this.asyncCalls.close();
     this.thread.postMessage('close');
     // If the server ended earlier, `closed` has the cause.
     await this.closed.catch((error) => (wasRunning ? Promise.reject(error) : undefined));

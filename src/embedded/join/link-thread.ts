@@ -17,8 +17,10 @@ import { setInterval } from '../../env/real-time.ts';
 import { relay } from '../adapters/relay.ts';
 import { type Channel, Channels } from '../attach/channels.ts';
 import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
+import { END_HEADER, isControlMessage } from '../attach/transaction-messages.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
+import { relayChannel } from './channel-socket.ts';
 import {
   type Entrance,
   enter,
@@ -29,6 +31,7 @@ import {
   type Welcome,
 } from './door-messages.ts';
 import { DoorPath, lockOwnership, proofPath } from './door-path.ts';
+import { gatewayPath } from './gateway-thread.ts';
 import { type FromLink, type LinkData, Pulse, TICK_MS } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
@@ -44,6 +47,7 @@ export class LinkThread {
   private readonly data: LinkData;
   private readonly pulse: Pulse;
   private readonly door: DoorPath;
+  private gateway: DoorPath | null = null;
   private readonly channels: Channels;
   /** What the next server of this thread starts with. */
   private settings: ExplicitSettings;
@@ -112,6 +116,7 @@ export class LinkThread {
     );
     this.lock?.release();
     this.door.close();
+    this.gateway?.close();
     markClosed(new Int32Array(this.data.control));
     this.tell({ kind: 'ended', ...errorToSend(error) });
   }
@@ -222,35 +227,52 @@ export class LinkThread {
     this.port = (listener.address() as AddressInfo).port;
   }
 
-  /** Gives a channel a socket. Its first bytes only ask for that, and no more follow until the owner has greeted. */
+  /**
+   * Gives a channel a socket. Its first bytes are a request for a `db` connection, or the BEGIN of a transaction. No
+   * more bytes follow until the owner has answered.
+   */
   private accept(channel: Channel): void {
-    const open = (entrance: Entrance): void => this.join(channel, entrance);
-    channel.listener = { onBytes: () => this.withOwner(open), onSent() {}, onClosed: () => this.waiting.delete(open) };
+    let open = (entrance: Entrance): void => this.join(channel, entrance);
+    const onBytes = (buf: Buffer, start: number, end: number): void => {
+      const begin = isControlMessage(buf, start) ? Buffer.from(buf.subarray(start, end)) : null;
+      if (begin !== null)
+        open = (entrance) => void this.joinGateway(channel, entrance, begin).catch((e) => this.end(e));
+      this.withOwner(open);
+    };
+    channel.listener = { onBytes, onSent() {}, onClosed: () => this.waiting.delete(open) };
   }
 
   private join(channel: Channel, entrance: Entrance): void {
-    const { channels } = this;
     const socket = enter(entrance, 'db');
-    let isSending = false;
-    channel.listener = {
-      onBytes: (buf, start, end) => socket.write(Buffer.from(buf.subarray(start, end))),
-      onSent() {
-        isSending = false;
-        if (socket.closed) channels.close(channel);
-        else socket.resume();
-      },
-      onClosed: () => socket.destroy(),
-    };
-    socket.on('data', (bytes: Buffer) => {
-      isSending = !channels.send(channel, bytes, 0, bytes.length);
-      if (isSending) socket.pause();
-    });
-    // The program decides what the end of a connection means.
-    socket.on('error', () => {});
     socket.on('close', () => {
-      // If the owner has not greeted, it is gone, or the door is another's by now.
-      if (socket.bytesRead === 0 && channel.listener !== null && this.entrance === entrance) this.control!.destroy();
-      if (!isSending) channels.close(channel);
+      if (socket.bytesRead === 0 && channel.listener !== null) this.forgetOwner(entrance);
     });
+    relayChannel(this.channels, channel, socket);
+  }
+
+  /** Asks the owner to start its gateway, and relays the channel there. */
+  private async joinGateway(channel: Channel, entrance: Entrance, begin: Buffer): Promise<void> {
+    const { channels } = this;
+    const request = enter(entrance, 'transactions').on('error', () => {});
+    const answer = await nextMessage<FromOwner>(request);
+    request.destroy();
+    const found = answer?.kind === 'gateway' ? (this.gateway ??= gatewayPath(this.data.place)).find() : null;
+    if (found !== null && channel.listener !== null) {
+      const socket = enter({ ...entrance, address: found.address }, 'transactions');
+      socket.write(begin);
+      return relayChannel(channels, channel, socket);
+    }
+    if (answer === null) this.forgetOwner(entrance);
+    if (answer?.kind === 'refusal') {
+      const error = `-ERR The owner of the directory cannot serve transactions: ${answer.text.split('\n', 1)[0]}\r\n`;
+      const message = Buffer.concat([END_HEADER, Buffer.from(error)]);
+      channels.send(channel, message, 0, message.length);
+    }
+    channels.close(channel);
+  }
+
+  /** Looks for the owner again after a connection has got no answer: the owner is gone, or has been replaced. */
+  private forgetOwner(entrance: Entrance): void {
+    if (this.entrance === entrance) this.control!.destroy();
   }
 }

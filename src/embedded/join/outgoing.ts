@@ -1,7 +1,7 @@
 /** Requests on their way to the owner, and what may be done with each if the owner leaves without an answer. */
 import type { Command } from '../../engine/api/command.ts';
 import { FLAG } from '../../engine/api/spec/spec.ts';
-import { blocks, commandsOf } from '../db/command-forms.ts';
+import { commandsOf, mayBlock } from '../db/command-forms.ts';
 import type { Request } from '../db/request.ts';
 
 export const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
@@ -33,7 +33,7 @@ function repeatOf(request: Request): Outgoing['repeat'] {
   const { command, writes, frames } = request;
   if (!writes) return (frames > 1 ? commandsOf(request) : [command]).every(changesNothing) ? 'again' : 'never';
   if (command === null || command.isScript) return 'once';
-  return isLikeInTransaction(command) && !blocks(command, request.args) ? 'once' : 'never';
+  return isLikeInTransaction(command) && !mayBlock(request) ? 'once' : 'never';
 }
 
 function changesNothing(command: Command | null): boolean {
@@ -48,7 +48,7 @@ function isLikeInTransaction({ run, hasSteps, flagBits, spec }: Command): boolea
 
 /** Returns true if a request may travel together with others that have the same `repeat`. */
 export function mayShareTrip({ command, args }: Request): boolean {
-  return command?.oneKey === true && !command.isScript && isLikeInTransaction(command) && !blocks(command, args);
+  return command?.oneKey === true && !command.isScript && isLikeInTransaction(command) && !mayBlock({ command, args });
 }
 
 /** Returns one request for several single commands. Writes become a transaction, which needs one CLIENT ONCE. */

@@ -3,7 +3,6 @@
  * cannot change their order. The calls that gather meanwhile travel together.
  */
 import Denque from 'denque';
-import { randomHex } from '../../env/random.ts';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ServerLink } from '../attach/server-link.ts';
@@ -12,7 +11,7 @@ import type { PooledConnection } from '../db/connection-pool.ts';
 import { errorText, isFailure, replyValue, requestResult } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { replyError, skeinError } from '../errors.ts';
-import { Deliveries, type OnceSession, type Steps } from './deliveries.ts';
+import { Deliveries, newOnceSession, type OnceSession, type Steps } from './deliveries.ts';
 import { type Pulse, TICK_MS } from './link-data.ts';
 import { combined, mayShareTrip, type Outgoing, outgoingOf } from './outgoing.ts';
 
@@ -46,6 +45,7 @@ interface Trip {
 /** Serves any database. After a timeout it can be used again; after `close` or an abort it cannot. */
 export class OwnerConnection implements PooledConnection {
   isClosed = false;
+  onIdle = (): void => {};
   private readonly deps: OwnerConnectionDeps;
   private readonly session: OnceSession;
   private readonly deliveries: Deliveries;
@@ -58,13 +58,17 @@ export class OwnerConnection implements PooledConnection {
 
   constructor(deps: OwnerConnectionDeps) {
     this.deps = deps;
-    this.session = deps.sessions.pop() ?? { name: `joined-${randomHex(8)}`, number: 1 };
+    this.session = deps.sessions.pop() ?? newOnceSession();
     const listener = {
       onPush: (push: Buffer) => this.onPush(push),
       onChange: () => this.advance(),
       onGreeting: deps.onGreeting,
     };
     this.deliveries = new Deliveries(deps.link, listener, this.session);
+  }
+
+  get isIdle(): boolean {
+    return this.trip === null && this.queue.isEmpty();
   }
 
   /** See CommandRunner.run. It blocks the thread. */
@@ -160,6 +164,7 @@ export class OwnerConnection implements PooledConnection {
       }
     }
     this.stopTimer();
+    this.onIdle();
   }
 
   private nextTrip(): Trip | null {
@@ -202,7 +207,8 @@ export class OwnerConnection implements PooledConnection {
     yield* this.deliveries.deliver(subscription);
   }
 
-  private checkPulse(): void {
+  /** Fails the pending calls if the owner has been silent for too long. Call it while the event loop is blocked. */
+  checkPulse(): void {
     const { pulse, link } = this.deps;
     if (this.trip === null || !pulse.isOverdue(this.trip.startTick)) return;
     // The reply may have come while this thread was busy.
@@ -231,6 +237,7 @@ export class OwnerConnection implements PooledConnection {
     this.deliveries.disconnect();
     while (!this.queue.isEmpty()) this.queue.shift()!.reject(unsentError);
     this.stopTimer();
+    this.onIdle();
   }
 
   private stopTimer(): void {

@@ -1,9 +1,9 @@
 /** Decides where the requests of a replica's `Db` run: reads on the copy, and writes on the master. */
 import type { Command } from '../../engine/api/command.ts';
-import { blocks, commandsOf, mustWait } from '../db/command-forms.ts';
-import type { CommandRunner, LeasedConnection } from '../db/command-runner.ts';
+import { commandsOf, mayBlock, mustWait } from '../db/command-forms.ts';
+import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
 import type { Request } from '../db/request.ts';
-import { skeinError } from '../errors.ts';
+import { replyError, skeinError } from '../errors.ts';
 import type { ForwardedRequest, Forwarder, Lease } from './forwarder.ts';
 import type { LinkView } from './link-view.ts';
 
@@ -40,6 +40,17 @@ export class ReplicaRunner implements CommandRunner {
     // The server's thread may have dropped the data meanwhile.
     if (!request.writes) this.checkData(request.command);
     return result;
+  }
+
+  /** A transaction reads the copy at one moment. It cannot span the link to the master, so it cannot write. */
+  transaction(timeoutMs: number, body: RunBody): void {
+    this.checkData(null);
+    this.local.transaction(timeoutMs, (run) =>
+      body((request) => {
+        if (!isForMaster(request) || this.link.master === '') return run(request);
+        throw replyError('READONLY A transaction on a replica cannot write. Use db.async.watch() or a script');
+      }),
+    );
   }
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
@@ -108,14 +119,14 @@ function needsMaster(command: Command | null): boolean {
 
 /** The request itself is used again before the connection is ready. */
 function copyOf(request: Request): ForwardedRequest {
-  const { db, frames, wantsBuffers, command, args, end } = request;
+  const { db, frames, wantsBuffers, end } = request;
   const bytes = request.copyBytes();
   return {
     db,
     frames,
     wantsBuffers,
     bytes: end,
-    blocks: command !== null && blocks(command, args),
+    blocks: mayBlock(request),
     copyBytes: () => bytes,
   };
 }

@@ -1,7 +1,7 @@
 /**
- * Where a commit can fail (ReplyLedger), the messages that EXEC or a script publishes wait here. They usually announce
- * its writes, so they enter the event log after its records, and reach subscribers only if those are committed
- * (rule "durable before visible").
+ * Where a commit can fail (ReplyLedger) or a transaction can roll back, the messages that EXEC or a script publishes
+ * wait here. They usually announce its writes, so they enter the event log after its records, and reach subscribers
+ * only if those are committed (rule "durable before visible").
  *
  *   messages   | u32 1: shard channel | u32 bytes of the name | u32 bytes of the text | name | text |  the next message …
  */
@@ -23,6 +23,11 @@ export class TransactionMessages {
     this.registry = registry;
   }
 
+  /** The total size of the kept messages. */
+  get bytes(): number {
+    return this.messages.pos;
+  }
+
   /** Keeps the message buf[start, end) for the channel buf[nameStart, nameEnd) until `release`. */
   add(isShard: boolean, buf: Buffer, nameStart: number, nameEnd: number, start: number, end: number): void {
     const { header, messages } = this;
@@ -34,9 +39,7 @@ export class TransactionMessages {
     messages.raw(buf, start, end);
   }
 
-  /**
-   * Publishes the kept messages. It is called under the latches of the operation, after that has published its records.
-   */
+  /** Publishes the kept messages. Call it after the operation has published its records. */
   release(): void {
     const { buf, pos } = this.messages;
     for (let at = 0; at < pos; ) {
@@ -46,6 +49,11 @@ export class TransactionMessages {
       this.registry.publish(buf[at] === 1, this.log, buf, nameStart, start, start, end, ALL_SHARDS);
       at = end;
     }
+    this.discard();
+  }
+
+  /** Drops the kept messages. */
+  discard(): void {
     this.messages.rewind(0);
   }
 }

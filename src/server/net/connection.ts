@@ -128,6 +128,11 @@ export class Connection implements Peer, OutputOwner {
       this.expected = this.thread.pipeline.expect(buf, start, end, this.session.db);
   }
 
+  /** True if input is buffered: a partial frame, or commands that wait. */
+  get hasInput(): boolean {
+    return this.input.buf !== null;
+  }
+
   /** True while no command may run. */
   private get isPaused(): boolean {
     return this.session.parked || this.isThrottled || this.ending || this.closed || this.isLeaving;
@@ -506,7 +511,7 @@ export class Connection implements Peer, OutputOwner {
   // ---- pause and resume
 
   /** Runs the unparsed input, then reads the socket again. */
-  private resume(): void {
+  resume(): void {
     if (this.resuming || this.closed) return;
     this.resuming = true;
     if (!this.isPaused) this.runInput();

@@ -66,6 +66,15 @@ export class WorkerDurability implements Durability {
     if (!this.feedsKeeper) this.groupCommit.runIfFast();
   }
 
+  /**
+   * Runs a group commit on this thread, however slow the disk is. It serves a caller that blocks this thread anyway.
+   * Returns false if the disk has failed.
+   */
+  syncBlocking(): boolean {
+    this.waits.begin('always');
+    return this.groupCommit.run(false, false);
+  }
+
   syncsAlone(): boolean {
     return this.groupCommit.ranLastRound();
   }

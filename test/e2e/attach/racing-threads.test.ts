@@ -5,6 +5,7 @@ import { createServer } from '../../../src/embedded/embedded-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { type Command, RespClient } from '../../support/resp-client.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { dice, groupCommand, longValueCommand, type Race, singleKeyCommand } from '../checkers/concurrent-clients.ts';
 import { expectLinearizable, History } from '../checkers/history.ts';
 import type { StringOperation } from '../checkers/string-model.ts';
@@ -71,14 +72,36 @@ test.each([false, true])('with ownThread: %s', async (ownThread) => {
 /** Moves 1 from a to b again and again, by reads and writes. Returns the sums that it has seen. */
 function transfer(db: Db, times: number): number[] {
   const move = (): number =>
-    db.transaction((tx) => {
-      const [a, b] = [Number(tx.get('a')), Number(tx.get('b'))];
-      tx.set('a', a - 1);
-      tx.set('b', b + 1);
-      return a + b;
-    });
+    db.transaction(
+      (tx) => {
+        const [a, b] = [Number(tx.get('a')), Number(tx.get('b'))];
+        tx.set('a', a - 1);
+        tx.set('b', b + 1);
+        return a + b;
+      },
+      { timeout: 120_000 },
+    );
   return [...new Set(Array.from({ length: times }, move))];
 }
+
+test('a thread that is terminated in a transaction is rolled back at once', async () => {
+  await using server = await createServer({ ownThread: true, port: false });
+  const thread = new TestThread(server.share());
+  const hasWritten = new Int32Array(new SharedArrayBuffer(4));
+  const hang = (db: Db, flag: Int32Array): void =>
+    db.transaction(
+      (tx) => {
+        Atomics.store(flag, 0, tx.incr('n'));
+        Atomics.wait(flag, 0, 1);
+      },
+      { timeout: 3_600_000 },
+    );
+  const ended = expect(thread.run(hang, hasWritten)).rejects.toThrow('has ended');
+  await waitUntil('the write', () => Atomics.load(hasWritten, 0) === 1);
+  await thread.worker.terminate();
+  await ended;
+  expect(server.db.get('n')).toBe(null);
+});
 
 test('transactions of several threads on the same keys lose no change', async () => {
   await using server = await createServer({ shards: 4, ownThread: true, port: false });

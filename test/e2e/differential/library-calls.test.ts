@@ -196,7 +196,9 @@ describe.each([
     client = await RespClient.connect(server.port, 3);
     const closedError = () => new Error('The socket has closed');
     const pool = new ConnectionPool((db) => new DbConnection(connect(server.port, server.host), db, closedError));
-    socketDb = createDb(Object.assign(pool, { run: () => expect.unreachable() })).async;
+    socketDb = createDb(
+      Object.assign(pool, { run: () => expect.unreachable(), transaction: () => expect.unreachable() }),
+    ).async;
     payloads = {
       ...(await collectPayloads((words) => client.call(...words))),
       scriptSha: server.db.scriptLoad(SCRIPT),

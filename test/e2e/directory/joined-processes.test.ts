@@ -20,6 +20,7 @@ const { createServer, ioredisOptions, nodeRedisOptions } = await builtLibrary();
 /** A busy machine must not look like a blocked owner. */
 const PATIENT = { ownerTimeout: 120_000 };
 const IS_UNIX = process.platform !== 'win32';
+const ABORTED = expect.objectContaining({ code: 'SKEIN_TRANSACTION_ABORTED' });
 const UNKNOWN = expect.objectContaining({ code: 'SKEIN_OUTCOME_UNKNOWN' });
 
 async function open(options: ServerOptions): Promise<SkeinServer> {
@@ -103,7 +104,18 @@ describe('a process that joins', () => {
     }
     await owner.run("db.set('k', 1), db.async.call('CONFIG', 'SET', 'maxmemory', 1)");
     expect(() => db.set('other', 1)).toThrow('OOM');
+    expect(() => db.transaction((tx) => tx.del('k') + tx.incr('other'))).toThrow('OOM');
+    expect(db.transaction((tx) => tx.expire('k', 100))).toBe(1);
     expect(db.del('k')).toBe(1);
+  });
+
+  test('is rolled back at once if it is killed in a transaction', async () => {
+    const { dir, db } = await pair();
+    const caller = await Opener.open({ dir, ...PATIENT });
+    const body = "(tx) => { tx.incr('n'); process.kill(process.pid, 'SIGKILL'); }";
+    void caller.run(`db.transaction(${body}, { timeout: 3_600_000 })`);
+    await caller.exited;
+    expect(db.get('n')).toBe(null);
   });
 
   test('does not take CLIENT KILL for a take-over', async () => {
@@ -173,18 +185,30 @@ describe('a take-over', () => {
     expect([db.watch('n', (one) => one.incrby('n', 1000).exec()), db.get('n')]).toEqual([results, value]);
   });
 
-  test.each([
-    ["dieBefore('INCRBY')", 2],
-    ["dieAfter(':1000')", 1],
-  ])('commits db.transaction() once: %s', async (death, runs) => {
+  test('rolls back a transaction whose owner dies before the commit, and runs its function once', async () => {
     const { owner, db } = await pair();
-    let count = 0;
-    await owner.run(death);
-    db.transaction((tx) => {
-      tx.incrby('n', 1000 + Number(tx.get('n')));
-      count++;
-    });
-    expect([db.get('n'), count]).toEqual(['1000', runs]);
+    let runs = 0;
+    const body = (): void => {
+      runs++;
+      db.incrby('n', 1000);
+      owner.child.kill('SIGKILL');
+      // The signal takes effect a moment later.
+      for (;;) db.get('n');
+    };
+    expect(() => db.transaction(body, { timeout: 120_000 })).toThrow(ABORTED);
+    expect([db.get('n'), runs, db.transaction((tx) => tx.incr('n'))]).toEqual([null, 1, 1]);
+  });
+
+  test.each([
+    ['before', null],
+    ['after', '1000'],
+  ])('learns from the next owner what a commit has done: the owner dies %s it writes', async (moment, value) => {
+    const { owner, db } = await pair();
+    await owner.run(`dieAtJournal('INCRBY', '${moment}')`);
+    const commit = (): number => db.transaction((tx) => tx.incrby('n', 1000), { timeout: 120_000 });
+    if (value === null) expect(commit).toThrow(ABORTED);
+    else expect(commit()).toBe(1000);
+    expect(db.get('n')).toBe(value);
   });
 
   test('says so if the outcome or the reply is lost', async () => {

@@ -10,7 +10,8 @@ import { newDirectory } from './surroundings.ts';
 
 /**
  * `dieBefore(text)` kills the process when it is about to run a request that has this text. `dieAfter(text)` kills it
- * when it has run a request, and is about to send a reply that has the text.
+ * when it has run a request, and is about to send a reply that has the text. `dieAtJournal(text, moment)` kills it
+ * 'before' or 'after' it writes a record with the text to the journal.
  */
 const PROGRAM = `
 const library = process.argv[2], { createServer } = require(library), { Socket } = require('node:net');
@@ -23,6 +24,18 @@ function dieAt(method, text) {
   };
 }
 const dieBefore = (text) => dieAt('push', text), dieAfter = (text) => dieAt('write', text);
+function dieAtJournal(text, moment) {
+  const fs = require('node:fs');
+  for (const method of ['writeSync', 'writevSync']) {
+    const original = fs[method];
+    fs[method] = (fd, bytes, ...rest) => {
+      const written = Array.isArray(bytes) ? Buffer.concat(bytes) : bytes.subarray(rest[0], rest[0] + rest[1]);
+      if (!written.includes(text)) return original(fd, bytes, ...rest);
+      if (moment === 'after') original(fd, bytes, ...rest);
+      process.kill(process.pid, 'SIGKILL');
+    };
+  }
+}
 process.on('message', (code) => (async () => eval(code))().then(
   (value) => process.send({ value }),
   ({ message, code }) => process.send({ error: { message, code } }),

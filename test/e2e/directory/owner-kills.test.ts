@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { bundleLibrary } from '../../../build/cached-build.ts';
+import { freePort } from '../../support/free-port.ts';
 import type { Result } from './counting-cluster.ts';
 import { newDirectory } from './surroundings.ts';
+import type { Result as Transfers } from './transferring-cluster.ts';
 
 const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
 
@@ -19,4 +21,14 @@ test('four workers of node:cluster count exactly while their owner is killed', a
   console.log(
     `${sorted.length} kills, count ${total}, pauses: median ${sorted[sorted.length >> 1]} ms, max ${sorted.at(-1)} ms`,
   );
+});
+
+test('four workers transfer money exactly while owners and callers are killed in transactions', async ({ signal }) => {
+  const program = join(import.meta.dirname, 'transferring-cluster.ts');
+  const args = [program, await bundleLibrary(), newDirectory(), String(await freePort()), OWNER_KILLS];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
+  const { commits, replicaChecks } = JSON.parse(stdout) as Transfers;
+  expect(commits).toBeGreaterThan(Number(OWNER_KILLS));
+  expect(replicaChecks).toBeGreaterThan(0);
+  console.log(stdout);
 });

@@ -28,6 +28,7 @@ import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import type { ClientState, ClientStates } from './client-state.ts';
 import { ClientTraffic } from './client-traffic.ts';
 import type { HotKeys } from './hot-keys.ts';
+import type { TransactionBody } from './open-transaction.ts';
 import type { Placement } from './placement.ts';
 import type { ReadView, ReadViewOpener } from './read-view.ts';
 import { REPLY_MODE } from './reply-mode.ts';
@@ -179,6 +180,8 @@ export class Session implements Listener {
   peer: Peer | null = null;
   /** Commands queued since MULTI; null outside MULTI. */
   multi: Transaction | null = null;
+  /** If it is set before MULTI, EXEC runs this function instead of queued commands. */
+  transactionBody: TransactionBody | null = null;
   /** EXEC is running the queued commands. */
   isExecuting = false;
   /** What TIME answers in the running EXEC or script, in unix microseconds. It is 0 until the first TIME. */
@@ -312,6 +315,7 @@ export class Session implements Listener {
   beginMulti(): boolean {
     if (this.multi !== null) return false;
     this.multi = newTransaction();
+    if (this.transactionBody !== null) this.multi.expectAnyCommand(this.server.spaces.length);
     this.server.clients.setQueued(this.record, 0, 0);
     return true;
   }

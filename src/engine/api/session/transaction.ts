@@ -93,6 +93,14 @@ export class Transaction {
     this.lackedFlags |= ~command.flagBits & (FLAG.loading | FLAG.stale);
   }
 
+  /** Prepares for commands that are not known before EXEC runs: they may use any shard, and may write. */
+  expectAnyCommand(shards: number): void {
+    for (let shard = 0; shard < shards; shard++) this.shards.add(shard);
+    this.flagBits |= FLAG.may_replicate;
+    this.lackedFlags |= FLAG.loading | FLAG.stale;
+    this.runsScripts = true;
+  }
+
   /** Finds space for a frame, and returns its start in the last chunk. */
   private allocate(length: number): number {
     const last = this.chunks[this.chunks.length - 1];

@@ -27,6 +27,13 @@ export class BatchUndo {
     this.oldRoots = ctx.spaces.map((ks) => new Int32Array(ks.roots.length));
   }
 
+  /** The private memory that the undo logs of the latched shards use. */
+  get bytes(): number {
+    let bytes = 0;
+    for (let i = 0; i < this.batch.latchedCount; i++) bytes += this.logs[this.batch.latched[i]].bytes;
+    return bytes;
+  }
+
   /** Captures all latched shards. `keep` or `undo` must follow before the latches are released. */
   begin(): void {
     this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];

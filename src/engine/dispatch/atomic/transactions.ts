@@ -28,6 +28,7 @@ import type { ClientViews } from '../modes/client-views.ts';
 import { SessionModes } from '../modes/session-modes.ts';
 import { refuseInExec } from '../rights.ts';
 import { AtomicBatch } from './atomic-batch.ts';
+import { InteractiveTransaction } from './interactive-transaction.ts';
 import type { Scripts } from './scripts.ts';
 import type { Watches } from './watches.ts';
 
@@ -123,6 +124,9 @@ export class Transactions {
   scripts: Scripts | null = null;
   private readonly reply: ReplyWriter;
   private readonly calls: CallStatistics;
+  private readonly facts: GateFacts;
+  /** Created at its first use, because only embedded servers need it. */
+  private interactive: InteractiveTransaction | null = null;
   /** The command that EXEC runs. */
   private readonly args = new Args();
   /** The gaps in the reply of the running EXEC. */
@@ -146,6 +150,7 @@ export class Transactions {
     this.modes = new SessionModes({ ...parts, atomicBatch: this.atomicBatch });
     this.reply = parts.reply;
     this.calls = parts.calls;
+    this.facts = parts.facts;
   }
 
   /** Queues a command and replies QUEUED. `flags` are those of the command and its script (script-flags.ts). */
@@ -195,6 +200,8 @@ export class Transactions {
       reply.nullArray();
       modes?.finish(reply, mark);
       atomicBatch.end(reply, exec, mark);
+    } else if (session.transactionBody !== null) {
+      (this.interactive ??= this.createInteractive()).run(session, exec, reply, modes);
     } else if (!this.runAll(session, transaction, guard)) {
       reply.rewind(mark);
       atomicBatch.abandon();
@@ -209,6 +216,12 @@ export class Transactions {
     modes?.endTransaction();
     session.endMulti();
     return DONE;
+  }
+
+  private createInteractive(): InteractiveTransaction {
+    const { server, executor, atomicBatch, facts, calls } = this;
+    const runCommand = this.runCommand.bind(this);
+    return new InteractiveTransaction({ server, executor, atomicBatch, facts, calls, runCommand });
   }
 
   private collect(session: Session, transaction: Transaction): void {
@@ -241,7 +254,7 @@ export class Transactions {
       const command = withHandlers(commands[i]);
       const rejection = transaction.rejected?.get(i);
       if (rejection !== undefined) reply.error(rejection);
-      const hasRun = rejection === undefined && this.runCommand(session, command, args);
+      const hasRun = rejection === undefined && this.runCommand(session, command, args, reply);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
         this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
@@ -270,8 +283,8 @@ export class Transactions {
   }
 
   /** Runs a queued command. Returns false if the client may no longer run it. */
-  private runCommand(session: Session, command: Command, args: Args): boolean {
-    const { atomicBatch, reply, calls } = this;
+  private runCommand(session: Session, command: Command, args: Args, reply: ReplyWriter): boolean {
+    const { atomicBatch, calls } = this;
     const start = reply.pos;
     const began = calls.beginCall(session, command, args, CALLER.exec);
     const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args, session.db);

@@ -379,32 +379,40 @@ describe('without a turn of the event loop', () => {
 });
 
 describe('what has to wait', () => {
-  test('appendfsync always: a synchronous write is refused before it runs, and a read shows only what is durable', async () => {
+  test('appendfsync always: a synchronous write returns when it is durable, and a read shows only what is', async () => {
     // With a journal, createServer would hide the worker behind a handle.
     const server = await startInThisThread({ port: false, dir: directory(), appendonly: true, appendfsync: 'always' });
     servers.push(server);
     const { db } = server;
-    for (const call of [() => db.set('k', 1), () => db.eval('return 1'), () => db.multi().set('k', 1).exec()])
-      expect(call).toThrow(
-        expect.objectContaining({ code: 'SKEIN_MUST_WAIT', message: expect.stringContaining('db.async') }),
-      );
+    const [journal] = workerOf(server).durability.journals;
+    const writes = [
+      () => db.set('w', 1),
+      () => db.eval("return redis.call('INCR', 'w')"),
+      () => db.multi().incr('w').exec(),
+      () => db.transaction((tx) => tx.incr('w')),
+    ];
+    for (const write of writes) {
+      const before = journal.head();
+      write();
+      expect([journal.head() > before, journal.durable()], String(write)).toEqual([true, journal.head()]);
+    }
     expect(await db.async.incr('k')).toBe(1);
     const second = db.async.incr('k');
     expect(db.get('k')).toBe('2');
-    const [journal] = workerOf(server).durability.journals;
     expect(journal.durable()).toBe(journal.head());
     await second;
   });
 
-  test('a durability rule refuses only the writes of its keys', async () => {
-    const { db } = await start({
-      port: false,
-      dir: directory(),
-      appendonly: true,
-      'durability-rule': 'order:* always',
-    });
-    expect(() => db.set('order:1', 1)).toThrow(withCode('SKEIN_MUST_WAIT'));
-    expect([db.set('cache:1', 1), db.exists('order:1')]).toEqual(['OK', 0]);
+  test('a durability rule syncs only the writes of its keys', async () => {
+    const rules = { appendfsync: 'no', 'durability-rule': 'order:* always' } as const;
+    const server = await startInThisThread({ port: false, dir: directory(), ...rules });
+    servers.push(server);
+    const [journal] = workerOf(server).durability.journals;
+    server.db.set('order:1', 1);
+    expect(journal.durable()).toBe(journal.head());
+    // A rule makes the journal thread sync once a second, so one of these writes finds no sync in between.
+    const isUnsynced = (): boolean => server.db.incr('cache:1') > 0 && journal.durable() < journal.head();
+    await waitUntil('a write that has not waited for a sync', isUnsynced);
   });
 
   test('a pause refuses synchronous calls for good, and delays promises, flush and restore', async () => {
@@ -416,7 +424,9 @@ describe('what has to wait', () => {
     expect(() => db.set('refused', 1)).toThrow(withCode('SKEIN_MUST_WAIT'));
     expect(() => db.multi().set('refused', 1).exec()).toThrow(withCode('SKEIN_MUST_WAIT'));
     const later = db.async.select(1).set('later', 1);
-    await db.async.withSignal(new AbortController().signal).call('CLIENT', 'UNPAUSE');
+    // The read must not overtake the paused write.
+    expect(() => db.select(1).get('later')).toThrow(withCode('SKEIN_MUST_WAIT'));
+    server.connect().end('CLIENT UNPAUSE\r\n');
     expect([await later, db.exists('refused')]).toEqual(['OK', 0]);
     for (const change of [() => server.flush(), () => server.restore(snapshot)]) {
       db.set('k', 'paused');

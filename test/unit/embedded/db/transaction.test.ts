@@ -1,225 +1,128 @@
-/** `db.transaction()`. test/e2e/attach/racing-threads.test.ts has it under real contention. */
-import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { attach } from '../../../../src/embedded/attach/attach.ts';
-import { CONTROL, type Share } from '../../../../src/embedded/attach/link-memory.ts';
-import { createDb } from '../../../../src/embedded/db/create-db.ts';
+/**
+ * `db.transaction()` on the server's thread. test/e2e/directory/library-contract.test.ts has its contract in every role.
+ * TRANSACTION_SEED replays a run, and TRANSACTION_ROUNDS makes it longer.
+ */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import type { Db, Transaction } from '../../../../src/embedded/db/db-api.ts';
-import { LocalRunner } from '../../../../src/embedded/db/local-runner.ts';
 import { createServer, startInThisThread } from '../../../../src/embedded/embedded-server.ts';
-import type { SkeinServer } from '../../../../src/embedded/program-api.ts';
-import { nextIteration } from '../../../../src/env/pauses.ts';
+import { SharedClock } from '../../../../src/embedded/shared-clock.ts';
+import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { CommandGenerator } from '../../../e2e/fuzz/command-generator.ts';
+import { collectPayloads } from '../../../e2e/fuzz/sample-keys.ts';
+import { RespClient } from '../../../support/resp-client.ts';
+import { seedOf } from '../../../support/property-seed.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
+const ROUNDS = Number(process.env['TRANSACTION_ROUNDS'] ?? 150);
+const PATIENT = { timeout: 120_000 };
+const ROLLBACK = new Error('rollback');
 const withCode = (code: string) => expect.objectContaining({ code });
-const INVALID_STATE = withCode('SKEIN_INVALID_STATE');
-const INVALID_ARGUMENT = withCode('SKEIN_INVALID_ARGUMENT');
+const digestOf = (db: Db): Promise<unknown> => db.async.call('DEBUG', 'DIGEST');
 
-function runnerOf(server: Awaited<ReturnType<typeof startInThisThread>>): LocalRunner {
-  return new LocalRunner(server['worker']!, server['acceptor']!, server['embeddedHost']);
+async function payloadsOf(port: number): ReturnType<typeof collectPayloads> {
+  const client = await RespClient.connect(port, 3);
+  return collectPayloads((words) => client.call(...words)).finally(() => client.close());
 }
 
-/** Each gives a server, and another synchronous client of it. */
-const SET_UPS: Record<string, () => Promise<[SkeinServer, Db]>> = {
-  async "in the server's thread"() {
-    const server = await startInThisThread({ port: false, shards: 2 });
-    return [server, createDb(runnerOf(server))];
-  },
-  async 'in an attached thread'() {
-    const server = await createServer({ port: false, shards: 2, ownThread: true });
-    const shared = server.share() as Share;
-    // The thread that admits others can start only while the event loop of the main thread turns.
-    await waitUntil('the watcher runs', () => Atomics.load(new Int32Array(shared.control), CONTROL.watcher) !== 0);
-    await nextIteration();
-    return [server, attach(shared)];
-  },
-};
+/** Runs a command. Error replies are expected, because the arguments are random. */
+function tryCall(tx: Transaction, words: readonly string[]): void {
+  try {
+    tx.buffers.call(words.map((word) => Buffer.from(word, 'latin1')));
+  } catch (error) {
+    if (/^SKEIN_(SERVER|TRANSACTION)/.test(Object(error).code)) throw error;
+  }
+}
 
-describe.each(Object.keys(SET_UPS))('%s', (name) => {
-  let server: SkeinServer;
-  let db: Db;
-  let rival: Db;
-  beforeAll(async () => {
-    [server, rival] = await SET_UPS[name]();
-    db = server.db;
-  });
-  beforeEach(() => {
-    db.flushall();
-    db.mset({ a: 10, b: 0 });
-  });
-  afterAll(() => server.close());
-
-  test('reads return values, and writes run together at the end', () => {
-    const [left, added, popped] = db.transaction((tx) => {
-      const amount = Number(tx.get('a'));
-      tx.set('a', 0);
-      const sum = tx.incrby('b', amount);
-      tx.zadd('z', { m: 1 });
-      expect(rival.mget('a', 'b')).toEqual(['10', '0']);
-      return [amount - 10, sum, tx.zpopmin('z')] as const;
-    });
-    expect([left, added.result, popped.result]).toEqual([0, 10, { value: 'm', score: 1 }]);
-    expect(db.mget('a', 'b')).toEqual(['0', '10']);
-  });
-
-  test('it keeps the database and the kind of strings', () => {
-    db.select(1).hset('h', 'f', 'v');
-    const [fields, text, bytes] = db.select(1).transaction((tx) => {
-      return [[...tx.buffers.hscanIterator('h')], tx.hgetex('h', 'f'), tx.buffers.hgetdel('h', 'f')] as const;
-    });
-    expect([fields, text.result, bytes.result]).toEqual([
-      [[Buffer.from('f'), Buffer.from('v')]],
-      ['v'],
-      [Buffer.from('v')],
-    ]);
-  });
-
-  test('it runs again if a key that it has read changes, and only then', () => {
-    let runs = 0;
-    db.transaction((tx) => {
-      const sum = Number(tx.get('a')) + Number(tx.get('b'));
-      rival.incr(['a', 'b', 'sum'][runs++]);
-      tx.set('sum', sum);
-      tx.rpush('log', runs);
-    });
-    expect([runs, db.get('sum'), db.lrange('log', 0, -1)]).toEqual([3, '12', ['3']]);
-  });
-
-  test('neither a result nor a throw comes from reads of different moments', () => {
-    for (const throws of [false, true]) {
-      let runs = 0;
-      const total = db.transaction((tx) => {
-        const a = Number(tx.get('a'));
-        if (runs++ === 0) rival.multi().decr('a').incr('b').exec();
-        const sum = a + Number(tx.get('b'));
-        if (throws && sum !== 10) throw new Error('money is missing');
-        return sum;
-      });
-      expect([total, runs]).toEqual([10, 2]);
-    }
-  });
-
-  test('a throw writes nothing, and leaves no watch', () => {
-    const own = new Error('own');
-    const body = (tx: Transaction): never => {
-      tx.set('b', tx.get('a')!);
-      throw own;
+test('random commands leave no trace after a rollback, and reach replica and journal after a commit', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'skein-transactions-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const options = { shards: 4, 'enable-debug-command': 'yes', 'repl-diskless-sync-delay': 0 } as const;
+  const master = await startInThisThread({ ...options, dir });
+  onTestFinished(() => master.close());
+  await using replica = await createServer({ ...options, replicaof: master.url, port: false });
+  const { db } = master;
+  // No key may expire between two digests.
+  const nowMs = master.clock.now();
+  for (const { clock } of [master, replica]) await clock.freeze().then(() => clock.set(nowMs));
+  const choice = new SeededChoice(seedOf('TRANSACTION_SEED'));
+  const generator = new CommandGenerator(choice, await payloadsOf(master.port));
+  for (let round = 0; round < ROUNDS; round++) {
+    generator.focus();
+    const lines = Array.from({ length: choice.between(1, 30) }, () =>
+      choice.chance(0.3) ? generator.sample() : [generator.line(generator.nextCommand())],
+    ).flat();
+    const run = (tx: Transaction): void => {
+      for (const words of lines) tryCall(tx, words);
     };
-    expect(() => db.transaction(body)).toThrow(expect.toSatisfy((error) => error === own));
-    rival.incr('a');
-    expect(db.multi().get('b').exec()).toEqual(['0']);
-  });
-
-  test('a write that fails does not undo the others, and its error has all results', () => {
-    expect(() => db.transaction((tx) => [tx.lpush('a', 'x'), tx.incr('b')])).toThrow(
-      expect.objectContaining({ code: 'WRONGTYPE', results: [withCode('WRONGTYPE'), 1] }),
-    );
-  });
-
-  test('a write that is refused beforehand stops all, and is the cause of the error', async () => {
-    await db.async.call('CONFIG', 'SET', 'maxmemory', 1);
-    onTestFinished(async () => void (await db.async.call('CONFIG', 'SET', 'maxmemory', 0)));
-    expect(() => db.transaction((tx) => [tx.del('a'), tx.incr('b')])).toThrow(
-      expect.objectContaining({ code: 'EXECABORT', cause: withCode('OOM') }),
-    );
-    expect(db.mget('a', 'b')).toEqual(['10', '0']);
-  });
-
-  test('it gives up on a key that always changes', () => {
-    expect(() => db.transaction((tx) => tx.set('b', tx.get('a')! + rival.incr('a')))).toThrow(
-      withCode('SKEIN_CONFLICT'),
-    );
-    expect(db.mget('a', 'b')).toEqual(['210', '0']);
-  });
-
-  test('a read that would be wrong throws', () => {
-    const stale: ((tx: Transaction) => unknown)[] = [
-      (tx) => tx.incr('a') && tx.mget('b', 'a'),
-      (tx) => tx.rename('a', 'c') && tx.exists('c'),
-      (tx) => tx.sort('list', { store: 'c' }) && tx.llen('c'),
-      (tx) => tx.eval("redis.call('INCR', 'a')") && tx.get('a'),
-      (tx) => tx.flushdb() && tx.get('a'),
-      (tx) => Number(tx.incr('a')) > 5,
-      (tx) => tx.incr('a').result,
-    ];
-    for (const body of stale) expect(() => db.transaction(body), String(body)).toThrow(INVALID_STATE);
-    const unwatched: ((tx: Transaction) => unknown)[] = [
-      // @ts-expect-error
-      (tx) => tx.keys('*'),
-      (tx) => tx.call('EVAL_RO', "return redis.call('GET', 'a')", 0),
-      (tx) => tx.sortRo('list', { get: '*' }),
-      (tx) => tx.call('CONFIG', 'RESETSTAT'),
-      (tx) => tx.hset('h', tx.incr('a') as never),
-    ];
-    for (const body of unwatched) expect(() => db.transaction(body), String(body)).toThrow(INVALID_ARGUMENT);
-    expect(db.mget('a', 'b')).toEqual(['10', '0']);
-    expect(db.transaction((tx) => tx.sunionstore('c', 'set') && tx.publish('news', 1) && tx.scard('set'))).toBe(0);
-  });
-
-  test('a write that takes a lock throws, because its placeholder would say yes to everybody', () => {
-    const conditional: ((tx: Transaction) => unknown)[] = [
-      // @ts-expect-error
-      (tx) => tx.set('a', 1, { nx: true, ex: 60 }),
-      // @ts-expect-error
-      (tx) => tx.buffers.set('a', 1, { ifeq: 10, get: true }),
-      // @ts-expect-error
-      (tx) => tx.setnx('c', 1),
-      // @ts-expect-error
-      (tx) => tx.hsetnx('c', 'f', 1),
-      // @ts-expect-error
-      (tx) => tx.msetnx({ c: 1 }),
-      // @ts-expect-error
-      (tx) => tx.renamenx('a', 'c'),
-      (tx) => tx.call('set', 'a', 1, 'EX', 60, 'Xx'),
-    ];
-    for (const body of conditional) expect(() => db.transaction(body), String(body)).toThrow(INVALID_ARGUMENT);
-    expect(db.mget('a', 'c')).toEqual(['10', null]);
-    const lock = (): unknown => db.transaction((tx) => !tx.exists('nx') && tx.set('nx', 'xx', { ex: 60 }) && true);
-    expect([lock(), lock()]).toEqual([true, false]);
-    expect(db.transaction((tx) => tx.set('a', 1, { get: true })).result).toBe('10');
-  });
-
-  test('nothing gets past it', async () => {
-    const outside = [
-      () => db.get('a'),
-      () => db.select(1).buffers.set('a', 1, { nx: true }),
-      () => db.multi().incr('a').exec(),
-      () => db.watch('a', () => 0),
-      () => db.transaction(() => 0),
-    ];
-    for (const call of outside) expect(() => db.transaction<unknown>(call), String(call)).toThrow(INVALID_STATE);
-    await expect(db.transaction(() => [db.async.incr('a')])[0]).rejects.toEqual(INVALID_STATE);
-    expect(() => db.watch('a', () => db.transaction(() => 0))).toThrow(INVALID_STATE);
-    expect(() => db.transaction((tx) => tx).incr('a')).toThrow(INVALID_STATE);
-    // @ts-expect-error
-    expect(() => db.transaction(async (tx) => tx.incr('a'))).toThrow(INVALID_ARGUMENT);
-    // @ts-expect-error
-    expect(() => db.transaction((tx) => Promise.resolve(tx.incr('a')))).toThrow(INVALID_ARGUMENT);
-    expect(db.get('a')).toBe('10');
-  });
+    // The undo log and the copy-on-write of a rewrite capture the same changes.
+    if (round % 20 === 10) await db.async.call('BGREWRITEAOF').catch(() => {});
+    const before = [await digestOf(db), db.call('INFO', 'keysizes'), db.ftList()];
+    const rollBack = (tx: Transaction): never => {
+      run(tx);
+      throw ROLLBACK;
+    };
+    expect(() => db.transaction(rollBack, PATIENT)).toThrow(ROLLBACK);
+    expect([await digestOf(db), db.call('INFO', 'keysizes'), db.ftList()], lines.join('\n')).toEqual(before);
+    db.transaction(run, PATIENT);
+  }
+  db.set('end', 1);
+  await waitUntil('the replica', () => replica.db.exists('end') === 1);
+  const digest = await digestOf(db);
+  expect(await digestOf(replica.db)).toBe(digest);
+  for (const { arena } of master["worker"]!.start.shared.shards) checkMemory(arena);
+  await master.close();
+  // A replay lets no key expire, and the frozen clock keeps all keys afterwards.
+  const clock = new SharedClock();
+  clock.write(nowMs, true, false);
+  await using restarted = await startInThisThread({ ...options, dir, port: false }, { clock });
+  expect(await digestOf(restarted.db)).toBe(digest);
 });
 
-test('a watch that is lost with its connection lets no stale write through, also after a further read', async () => {
-  await using server = await startInThisThread({ port: false });
-  const runner = runnerOf(server);
-  let runs = 0;
-  createDb(runner).transaction((tx) => {
-    const value = Number(tx.get('a'));
-    if (runs++ === 0) {
-      runner['connection']!.close();
-      server.db.incr('a');
-    }
-    tx.get('other');
-    tx.set('b', value);
-  });
-  expect(server.db.get('b')).toBe('1');
+test('the other ways into the server wait for the end of a transaction, or throw', async () => {
+  await using server = await createServer({ port: false });
+  const { db } = server;
+  const client = server.connect();
+  const [flushed, answered] = db.transaction((tx) => {
+    client.write('INCR n\r\n');
+    expect(() => server.share()).toThrow(withCode('SKEIN_INVALID_STATE'));
+    expect(tx.incr('n')).toBe(1);
+    return [server.flush(), once(client, 'data')];
+  }, PATIENT);
+  await expect(flushed).rejects.toEqual(withCode('SKEIN_INVALID_STATE'));
+  expect(String(await answered)).toBe(':2\r\n');
 });
 
-test('an embedded replica reads from its copy, and refuses a transaction that writes', async () => {
+test('a transaction that cannot begin throws before its function runs', async () => {
+  await using server = await createServer({ port: false });
+  const { db } = server;
+  await db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
+  expect(() => db.transaction(() => expect.unreachable())).toThrow(withCode('SKEIN_MUST_WAIT'));
+  await db.async.call('CLIENT', 'UNPAUSE');
+  expect(db.transaction((tx) => tx.incr('n'), PATIENT)).toBe(1);
+});
+
+test('a transaction that crosses maxmemory is rolled back', async () => {
+  await using server = await createServer({ port: false, maxmemory: '8mb' });
+  const { db } = server;
+  const fill = (tx: Transaction): void => {
+    for (let i = 0; i < 1000; i++) tx.set(`key:${i}`, 'x'.repeat(20_000));
+  };
+  expect(() => db.transaction(fill, PATIENT)).toThrow(withCode('OOM'));
+  expect([db.dbsize(), db.set('k', 'v')]).toEqual([0, 'OK']);
+});
+
+test('an embedded replica reads from its copy, and refuses to write', async () => {
   await using master = await createServer({ 'repl-diskless-sync-delay': 0 });
   master.db.set('a', 1);
   await using replica = await createServer({ replicaof: master.url, port: false });
   const { db } = replica;
-  expect(db.transaction((tx) => [tx.get('a'), tx.get('b')])).toEqual(['1', null]);
-  expect(() => db.transaction((tx) => tx.set('b', tx.get('a')!))).toThrow(withCode('SKEIN_MUST_WAIT'));
+  expect(db.transaction((tx) => [tx.get('a'), tx.get('b')], PATIENT)).toEqual(['1', null]);
+  for (const write of [(tx: Transaction) => tx.set('b', 1), (tx: Transaction) => tx.publish('news', 1)])
+    expect(() => db.transaction<unknown>(write, PATIENT)).toThrow(withCode('READONLY'));
   expect(master.db.exists('b')).toBe(0);
 });

@@ -1,0 +1,124 @@
+/** The caller's end of a transaction whose server is on another thread or process (transaction-messages.ts). */
+import { copyOf } from '../../../native-free-shm/bytes.ts';
+import { TRANSACTION_ABORTED } from '../../engine/api/session/open-transaction.ts';
+import { ReplySplitter } from '../../resp/reply-splitter.ts';
+import type { RunBody } from '../db/command-runner.ts';
+import { errorText, isFailure, replyValue } from '../db/reply-values.ts';
+import type { Request } from '../db/request.ts';
+import { transactionAborted } from '../db/transactions/transaction.ts';
+import { replyError } from '../errors.ts';
+import type { Channel, ChannelListener } from './channels.ts';
+import type { ServerLink } from './server-link.ts';
+import { controlMessage, execReplyOf } from './transaction-messages.ts';
+
+const COMMIT = controlMessage('COMMIT');
+const ROLLBACK = controlMessage('ROLLBACK');
+const DISCONNECTED = 'its server has ended or closed the connection. It is safe to run the transaction again';
+
+export interface TransactionClientDeps {
+  readonly link: ServerLink;
+  /** Throws if a request must not be sent. */
+  checkRequest(request: Request): void;
+  /** Returns a function that is called while a reply is awaited, and that throws to give up. */
+  watchWait?(mayHaveCommitted: boolean): () => void;
+}
+
+/** Runs one transaction at a time, and blocks the thread while it waits. It opens a new channel when needed. */
+export class TransactionClient implements ChannelListener {
+  private readonly deps: TransactionClientDeps;
+  private channel: Channel | null = null;
+  private input = new ReplySplitter();
+  private db = 0;
+  /** The error that has ended the open transaction early, or null. */
+  private failure: unknown = null;
+
+  constructor(deps: TransactionClientDeps) {
+    this.deps = deps;
+  }
+
+  /**
+   * Begins a transaction, optionally under the session and number of CLIENT ONCE. Returns false if the channel has
+   * closed without an answer, and throws the server's refusal. After true, `run` must follow.
+   */
+  begin(timeoutMs: number, once: [session: string, number: number] | [] = []): boolean {
+    const { link } = this.deps;
+    link.channels.poll();
+    if (!this.isOpen) {
+      this.input = new ReplySplitter();
+      this.channel = link.open(this);
+    }
+    this.db = 0;
+    this.failure = null;
+    return this.exchange(controlMessage('BEGIN', timeoutMs, ...once)) !== null;
+  }
+
+  /**
+   * Runs the body, and commits or rolls back. Returns false if the channel has closed after COMMIT was sent, so that
+   * the outcome is unknown. Throws if the transaction was aborted, or if the commit has failed.
+   */
+  run(body: RunBody): boolean {
+    const commits = body((request) => this.call(request));
+    if (this.failure !== null) throw this.failure;
+    this.deps.link.channels.poll();
+    if (!this.isOpen) throw transactionAborted(DISCONNECTED);
+    return this.exchange(commits ? COMMIT : ROLLBACK) !== null || !commits;
+  }
+
+  private get isOpen(): boolean {
+    return this.channel !== null && this.channel.listener !== null;
+  }
+
+  private call(request: Request): unknown {
+    if (this.failure !== null) throw this.failure;
+    this.deps.checkRequest(request);
+    const bytes = request.copyBytes();
+    if (request.db !== this.db) this.send(controlMessage('SELECT', (this.db = request.db)));
+    let reply: Buffer | null;
+    try {
+      reply = this.exchange(bytes);
+      if (reply === null) throw transactionAborted(DISCONNECTED);
+    } catch (error) {
+      throw (this.failure = error);
+    }
+    return replyValue(reply, 0, request.wantsBuffers);
+  }
+
+  /** Returns the next message, or null if the channel closes first. Throws the error in an end message. */
+  private exchange(bytes: Buffer): Buffer | null {
+    const { link, watchWait } = this.deps;
+    const check = watchWait?.(bytes === COMMIT);
+    let message = null as Buffer | null;
+    try {
+      this.send(bytes);
+      link.waitUntil(() => {
+        if (this.input.next()) message = this.input.current();
+        else if (this.isOpen) check?.();
+        return message !== null || !this.isOpen;
+      });
+    } finally {
+      // Closing the channel rolls the transaction back, and keeps a late reply from answering the next message.
+      if (message === null) link.channels.close(this.channel!);
+    }
+    const execReply = message === null ? null : execReplyOf(message);
+    if (execReply !== null && isFailure(execReply)) throw execError(errorText(execReply));
+    return message;
+  }
+
+  private send(bytes: Buffer): void {
+    this.deps.link.channels.send(this.channel!, bytes, 0, bytes.length);
+  }
+
+  onBytes(buf: Buffer, start: number, end: number): void {
+    // The ring reuses its memory after this call.
+    this.input.add(copyOf(buf, start, end));
+  }
+
+  onSent(): void {}
+
+  onClosed(): void {}
+}
+
+function execError(text: string): Error {
+  const isAbort = text.startsWith(`${TRANSACTION_ABORTED} `);
+  return isAbort ? transactionAborted(text.slice(TRANSACTION_ABORTED.length + 1)) : replyError(text);
+}

@@ -1,0 +1,37 @@
+/**
+ * The protocol of `db.transaction()` between a caller and a server on another thread. Each message is one RESP value.
+ *
+ *   caller                                        server
+ *   +BEGIN <timeout ms> [<session> <number>]  ──► +BEGUN, or an end message with the error
+ *   +SELECT <db>                              ──► no reply
+ *   a command                                 ──► its reply
+ *   +COMMIT or +ROLLBACK                      ──► an end message
+ *
+ * An end message is a push whose only element is the reply of EXEC. After an abort the server sends it unasked, and
+ * drops the caller's messages until the next BEGIN. `session` and `number` are those of CLIENT ONCE.
+ */
+
+export const BEGUN = Buffer.from('+BEGUN\r\n');
+export const END_HEADER = Buffer.from('>1\r\n');
+
+const PLUS = '+'.charCodeAt(0);
+
+/** Encodes a message that is not a command. */
+export function controlMessage(...words: (string | number)[]): Buffer {
+  return Buffer.from(`+${words.join(' ')}\r\n`, 'latin1');
+}
+
+/** Returns true if the bytes at `start` begin a result of `controlMessage`. */
+export function isControlMessage(buf: Buffer, start = 0): boolean {
+  return buf[start] === PLUS;
+}
+
+/** Reverses `controlMessage`. */
+export function controlWords(message: Buffer): string[] {
+  return message.toString('latin1', 1, message.length - 2).split(' ');
+}
+
+/** Returns the reply of EXEC in an end message, or null for any other message. */
+export function execReplyOf(message: Buffer): Buffer | null {
+  return message[0] === END_HEADER[0] ? message.subarray(END_HEADER.length) : null;
+}

@@ -1,0 +1,78 @@
+/** A connection of `db.async` on the thread of the server. */
+import { EventEmitter } from 'node:events';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { asBuffer, type ToClient, type ToServer } from '../adapters/pipe-messages.ts';
+import { PipeSocket } from '../adapters/pipe-socket.ts';
+import { isAnsweredLater } from './command-forms.ts';
+import { type ByteStream, DbConnection } from './db-connection.ts';
+import { makeOwnClient } from './own-client.ts';
+
+/** The client's end of a PipeSocket. Unlike a Duplex, it can make progress without the event loop. */
+class LocalStream extends EventEmitter implements ByteStream {
+  readonly socket: PipeSocket;
+  private readonly send: (message: ToServer) => void;
+  private readonly received: ToClient[] = [];
+
+  constructor(worker: WorkerThread) {
+    super();
+    // Replies are delivered in a microtask, because the client must not run inside the server.
+    this.socket = new PipeSocket(worker, {
+      send: (message) => void (this.received.push(message) === 1 && Promise.resolve().then(this.deliver)),
+    });
+    if (this.socket.connection !== null) makeOwnClient(this.socket.connection.session);
+    this.send = worker.host.guard((message: ToServer) => this.socket.receive(message), undefined);
+  }
+
+  write(bytes: Buffer): void {
+    this.send({ kind: 'bytes', bytes });
+  }
+
+  destroy(): void {
+    this.send({ kind: 'close' });
+  }
+
+  readonly deliver = (): void => {
+    for (const message of this.received.splice(0)) {
+      if (message.kind === 'close') this.emit('close');
+      if (message.kind !== 'bytes') continue;
+      this.send({ kind: 'credit', bytes: message.bytes.length });
+      this.emit('data', asBuffer(message.bytes));
+    }
+  };
+}
+
+/** A DbConnection whose requests a synchronous call can complete, so that the call does not overtake them. */
+export class LocalConnection extends DbConnection {
+  private readonly local: LocalStream;
+  private readonly worker: WorkerThread;
+
+  constructor(worker: WorkerThread, db: number, closedError: () => Error) {
+    const local = new LocalStream(worker);
+    super(local, db, closedError);
+    this.local = local;
+    this.worker = worker;
+  }
+
+  /** True if a command of this connection is parked: by a pause, a latch, or until another thread answers. */
+  get isParked(): boolean {
+    return this.local.socket.connection?.session.parked === true;
+  }
+
+  /** True if a command has begun whose reply needs the event loop, such as SAVE. */
+  get awaitsEventLoop(): boolean {
+    if (!this.isParked) return false;
+    const { spliced, lastCommand } = this.local.socket.connection!.session;
+    return spliced !== null || (lastCommand >= 0 && isAnsweredLater(this.worker.commands.byId[lastCommand]));
+  }
+
+  /** True if all requests have run. Their replies may still wait for an fsync, which later calls need not do. */
+  get hasRunAll(): boolean {
+    return this.unsent === null && !this.local.socket.hasInput && (!this.isParked || this.awaitsEventLoop);
+  }
+
+  /** Runs buffered requests, and delivers the replies that the server has sent. */
+  poll(): void {
+    this.local.socket.runInput();
+    this.local.deliver();
+  }
+}

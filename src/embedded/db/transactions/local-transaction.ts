@@ -1,0 +1,70 @@
+/** The body of one `db.transaction()` on the thread of the server. */
+import type { OpenTransaction, TransactionBody } from '../../../engine/api/session/open-transaction.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { EmbeddedHost } from '../../embedded-host.ts';
+import { serverClosed } from '../../errors.ts';
+import { realUptime } from '../../shared-clock.ts';
+import type { RunBody } from '../command-runner.ts';
+import { replyValue } from '../reply-values.ts';
+import type { Request } from '../request.ts';
+import { checkSize, SMALL_BYTES } from '../request-size.ts';
+import { checkStack } from '../stack-check.ts';
+import { timeoutReason, transactionAborted } from './transaction.ts';
+
+/**
+ * Connects the program's function to the engine. The function runs inside EXEC and cannot be interrupted, so the
+ * deadline is checked at each call and before the commit.
+ */
+export class LocalTransaction {
+  private readonly worker: WorkerThread;
+  private readonly host: EmbeddedHost;
+  private readonly timeoutMs: number;
+  private readonly body: RunBody;
+  private readonly fail: (error: unknown) => Error;
+  private deadlineMs = 0;
+  /** The error for the caller after an abort, or null. */
+  abortError: Error | null = null;
+
+  /** `fail` ends the server after an internal error, and returns the error for the caller. */
+  constructor(
+    worker: WorkerThread,
+    host: EmbeddedHost,
+    timeoutMs: number,
+    body: RunBody,
+    fail: (error: unknown) => Error,
+  ) {
+    this.worker = worker;
+    this.host = host;
+    this.timeoutMs = timeoutMs;
+    this.body = body;
+    this.fail = fail;
+  }
+
+  readonly run: TransactionBody = (open) => {
+    this.deadlineMs = realUptime() + this.timeoutMs;
+    const commits = this.body((request) => this.call(open, request));
+    // The program may have caught the error of a failed server, whose half-changed shards must not commit.
+    if (this.host.hasEnded) throw serverClosed();
+    if (commits) this.checkAbort(open);
+    return commits;
+  };
+
+  private call(open: OpenTransaction, request: Request): unknown {
+    checkStack(request);
+    if (this.host.hasEnded) throw serverClosed();
+    if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
+    try {
+      open.call(request.args, request.db);
+    } catch (error) {
+      throw this.fail(error);
+    }
+    this.checkAbort(open);
+    if (this.abortError !== null) throw this.abortError;
+    return replyValue(open.reply.buf, 0, request.wantsBuffers);
+  }
+
+  private checkAbort(open: OpenTransaction): void {
+    if (realUptime() > this.deadlineMs) open.abort(timeoutReason(this.timeoutMs));
+    if (open.abortReason !== null) this.abortError ??= transactionAborted(open.abortReason);
+  }
+}

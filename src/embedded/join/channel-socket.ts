@@ -1,0 +1,25 @@
+import type net from 'node:net';
+import type { Channel, Channels } from '../attach/channels.ts';
+
+/** Relays bytes between a channel and a socket, in both directions, until either closes. */
+export function relayChannel(channels: Channels, channel: Channel, socket: net.Socket): void {
+  let isSending = false;
+  channel.listener = {
+    onBytes: (buf, start, end) => socket.write(Buffer.from(buf.subarray(start, end))),
+    onSent() {
+      isSending = false;
+      if (socket.closed) channels.close(channel);
+      else socket.resume();
+    },
+    onClosed: () => socket.destroy(),
+  };
+  socket.on('data', (bytes: Buffer) => {
+    isSending = !channels.send(channel, bytes, 0, bytes.length);
+    if (isSending) socket.pause();
+  });
+  // The other end of the channel decides what the end of a connection means.
+  socket.on('error', () => {});
+  socket.on('close', () => {
+    if (!isSending) channels.close(channel);
+  });
+}

@@ -1,0 +1,72 @@
+/**
+ * The gateway: a thread of the owner that relays the transactions of joined processes from their sockets to a pair of
+ * rings. The server's thread blocks during a transaction, and Node.js cannot read a socket synchronously on all
+ * platforms.
+ */
+import net from 'node:net';
+import type { MessagePort } from 'node:worker_threads';
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { type ChannelListener, Channels } from '../attach/channels.ts';
+import { SLOT, type SlotMemory, transactionBellOf } from '../attach/link-memory.ts';
+import { relayChannel } from './channel-socket.ts';
+import { nextMessage, type ToOwner } from './door-messages.ts';
+import { DoorPath, type Place } from './door-path.ts';
+
+/** What the gateway thread gets at its start. */
+export interface GatewayData {
+  readonly place: Place;
+  /** A connection must present this token first. */
+  readonly token: string;
+  readonly slot: SlotMemory;
+}
+
+const NOT_RELAYED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
+
+/** Returns the socket path of the gateway, which lies beside that of the owner. */
+export function gatewayPath({ dir, name }: Place): DoorPath {
+  return new DoorPath({ dir, name: `${name}.gateway` });
+}
+
+/**
+ * Listens, and then posts a message to `owner`. Any message from `owner` closes all sockets, which ends the thread.
+ * Rejects with system errors.
+ */
+export async function runGateway(owner: MessagePort, { place, token, slot }: GatewayData): Promise<void> {
+  const channels: Channels = new Channels({
+    input: slot.transactionReplies,
+    output: slot.transactionRequests,
+    bell: transactionBellOf(slot),
+    accept: (channel) => channels.close(channel),
+  });
+  const sockets = new Set<net.Socket>();
+  const listener = net.createServer(async (socket) => {
+    sockets.add(socket);
+    socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(socket));
+    const message = await nextMessage<ToOwner>(socket);
+    const isAdmitted = message?.kind === 'transactions' && message.token === token && !socket.destroyed;
+    const channel = isAdmitted ? channels.open(NOT_RELAYED) : null;
+    if (channel === null) return socket.destroy();
+    relayChannel(channels, channel, socket);
+    socket.resume();
+  });
+  const path = gatewayPath(place);
+  try {
+    await path.listen(listener);
+  } catch (error) {
+    path.close();
+    throw error;
+  }
+  // An error now is a failed accept. The joined process sees it too, and connects again.
+  listener.on('error', () => {});
+  const doorbell = new Doorbell(new Int32Array(slot.words), SLOT.loopBell);
+  doorbell.listen(() => channels.poll());
+  owner.once('message', () => {
+    // The reply to a last commit may still be in the ring.
+    while (channels.poll());
+    doorbell.close();
+    listener.close();
+    path.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  owner.postMessage('listening');
+}

@@ -1,0 +1,61 @@
+/** Starts and stops the gateway thread (gateway-thread.ts), on the thread of the owner's server. */
+import type { Worker } from 'node:worker_threads';
+import { newThread } from '../../env/new-thread.ts';
+import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { createSlot } from '../attach/link-memory.ts';
+import { TransactionServer } from '../attach/transaction-server.ts';
+import type { EmbeddedHost } from '../embedded-host.ts';
+import type { GatewayData } from './gateway-thread.ts';
+
+export interface GatewayDeps extends Pick<GatewayData, 'place' | 'token'> {
+  readonly host: EmbeddedHost;
+  readonly worker: WorkerThread;
+  /** What CLIENT LIST shows. */
+  readonly clientName: string;
+  /** Returns false while transactions must be left to the next owner. */
+  mayBegin(): boolean;
+}
+
+/** The thread starts on demand, also after a failure, and ends with the host. */
+export class Gateway {
+  private readonly deps: GatewayDeps;
+  private running: { thread: Worker; listening: Promise<void>; exited: Promise<void> } | null = null;
+
+  constructor(deps: GatewayDeps) {
+    this.deps = deps;
+    deps.host.atExit(() => {
+      this.running?.thread.ref();
+      this.running?.thread.postMessage('close');
+      return this.running?.exited;
+    });
+  }
+
+  /** Resolves when the gateway accepts connections. Rejects if its thread or socket cannot be created. */
+  async open(): Promise<void> {
+    return (this.running ??= this.start()).listening;
+  }
+
+  private start(): NonNullable<Gateway['running']> {
+    const { host, worker, place, token, clientName, mayBegin } = this.deps;
+    const slot = createSlot(0);
+    const workerData: GatewayData = { place, token, slot };
+    const thread = newThread('gateway', { name: 'skein gateway', workerData, trackUnmanagedFds: false });
+    const transactions = new TransactionServer(worker, slot, clientName, mayBegin);
+    const listening = Promise.withResolvers<void>();
+    const exited = Promise.withResolvers<void>();
+    thread.once('message', () => listening.resolve());
+    thread.on('error', (error) => {
+      listening.reject(error);
+      host.enter(() => worker.control.logAt('warning', `The thread for joined transactions has failed: ${error}`));
+    });
+    thread.on('exit', () => {
+      this.running = null;
+      listening.reject(new Error('the thread has ended'));
+      if (host.hasEnded) transactions.close(false);
+      else host.enter(() => transactions.close(true));
+      exited.resolve();
+    });
+    thread.unref();
+    return { thread, listening: listening.promise, exited: exited.promise };
+  }
+}

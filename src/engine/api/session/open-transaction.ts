@@ -1,0 +1,32 @@
+/**
+ * The interface of interactive transactions (src/engine/dispatch/atomic/interactive-transaction.ts). Their commands are
+ * not queued: the client chooses each command after it has seen the previous reply. The server serves nobody else
+ * meanwhile, so only the clients of the program around an embedded server may use them.
+ */
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { CommandInfo } from '../spec/command-info.ts';
+import { FLAG } from '../spec/spec.ts';
+
+/** The error code with which EXEC reports `OpenTransaction.abort`. The reason follows after a space. */
+export const TRANSACTION_ABORTED = 'TXABORT';
+
+/** A running transaction. It is valid only during the call of its TransactionBody. */
+export interface OpenTransaction {
+  /** Contains the RESP3 reply of the last command, from offset 0. */
+  readonly reply: ReplyWriter;
+  /** The reason why the transaction can no longer commit, or null. */
+  readonly abortReason: string | null;
+  /** Runs a command in database `db`. If `abortReason` is set afterwards, `reply` is not valid. */
+  call(args: Args, db: number): void;
+  /** Makes the transaction roll back when its body returns. Later calls do nothing. */
+  abort(reason: string): void;
+}
+
+/** Runs inside EXEC, under the latches of all shards. Returns true to commit, and false to roll back. */
+export type TransactionBody = (transaction: OpenTransaction) => boolean;
+
+/** Returns true if all effects of the command can be rolled back, and this thread writes its reply. */
+export function runsInTransaction({ isScript, flagBits, spec }: CommandInfo): boolean {
+  return isScript || ((flagBits & (FLAG.noscript | FLAG.admin)) === 0 && spec.movesKeys !== true);
+}

@@ -1,0 +1,226 @@
+/** One contract in every role: the same tests run against each kind of `db`. */
+import { Redis } from 'ioredis';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
+import type { Db, Transaction } from '../../../src/embedded/db/db-api.ts';
+import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
+import { nextIteration } from '../../../src/env/pauses.ts';
+import { builtLibrary } from '../../support/built-library.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { Opener } from './opener.ts';
+import { newDirectory } from './surroundings.ts';
+
+const { attach, createServer } = await builtLibrary();
+const withCode = (code: string) => expect.objectContaining({ code });
+const INVALID_STATE = withCode('SKEIN_INVALID_STATE');
+const INVALID_ARGUMENT = withCode('SKEIN_INVALID_ARGUMENT');
+const ABORTED = withCode('SKEIN_TRANSACTION_ABORTED');
+/** A busy machine must not abort a transaction. */
+const PATIENT = { timeout: 120_000 };
+
+interface Opened {
+  server: SkeinServer;
+  db: Db;
+}
+
+async function open(options: ServerOptions): Promise<Opened> {
+  const server = await createServer({ ownerTimeout: 120_000, ...options });
+  onTestFinished(() => server.close());
+  return { server, db: server.db };
+}
+
+const ROLES: Record<string, (options: ServerOptions) => Promise<Opened>> = {
+  'the owner': open,
+  ownThread: (options) => open({ ...options, ownThread: true }),
+  async 'an attached thread'(options) {
+    const { server } = await open({ ...options, ownThread: true });
+    const shared = server.share() as Share;
+    // The thread that admits others can start only while the event loop of the main thread turns.
+    await waitUntil('the watcher runs', () => Atomics.load(new Int32Array(shared.control), CONTROL.watcher) !== 0);
+    await nextIteration();
+    return { server, db: attach(shared) };
+  },
+  async 'a joined process'(options) {
+    await Opener.open(options);
+    return open(options);
+  },
+  async 'a process that took over'(options) {
+    const owner = await Opener.open(options);
+    const opened = await open(options);
+    opened.db.transaction((tx) => tx.del('nothing'), PATIENT);
+    await owner.kill();
+    // Unlike CLIENT LIST, a read is repeated if it was still sent to the dead owner.
+    opened.db.dbsize();
+    const clients = (): string => String(opened.db.call('CLIENT', 'LIST'));
+    await waitUntil('synchronous calls to use the own server', () => clients().includes('name=program'));
+    return opened;
+  },
+};
+
+describe.each(Object.keys(ROLES))('%s', (role) => {
+  async function start(options: ServerOptions = {}) {
+    const dir = newDirectory();
+    const { server, db } = await ROLES[role]({ dir, shards: 2, ...options });
+    const transact = <T>(body: (tx: Transaction) => T): T => db.transaction(body as () => never, PATIENT);
+    const connect = (): Redis => {
+      const client = new Redis(server.url).on('error', () => {});
+      onTestFinished(() => client.disconnect());
+      return client;
+    };
+    return { dir, server, db, transact, connect };
+  }
+
+  test('every call in a transaction returns its real result, and sees the earlier writes', async () => {
+    const { db, transact } = await start();
+    expect(transact((tx) => tx.getdel('token'))).toBe(null);
+    const pay = (): unknown => transact((tx) => tx.sadd('paid', 7) && tx.incrby('credit', 5));
+    expect([pay(), pay(), db.get('credit')]).toEqual([5, 0, '5']);
+    const large = Buffer.alloc(1_000_000, 'x\r\n');
+    const results = transact((tx) => {
+      tx.hset(`order:${tx.incr('id')}`, { item: 'tea' });
+      // `db` is part of the transaction, too.
+      db.select(3).set('large', large);
+      expect(() => tx.lpush('id', 'x')).toThrow(withCode('WRONGTYPE'));
+      expect(() => tx.select(16).get('id')).toThrow('out of range');
+      const script = tx.eval("return redis.call('INCR', KEYS[1])", ['id']);
+      return [tx.hgetall('order:1'), tx.keys('order:*'), script, tx.select(3).buffers.get('large')!.equals(large)];
+    });
+    expect(results).toEqual([{ item: 'tea' }, ['order:1'], 2, true]);
+    expect([db.get('id'), db.select(3).strlen('large')]).toEqual(['2', large.length]);
+  });
+
+  test('a throw rolls back data, journal, events, messages, blocked clients and indexes', async () => {
+    const { dir, server, db, transact, connect } = await start({ 'notify-keyspace-events': 'EA' });
+    db.ftCreate('items', [['name', 'TEXT']], { prefix: 'item:' });
+    db.mset({ a: 10, text: 'x' });
+    const messages = (await db.async.psubscribe('*'))[Symbol.asyncIterator]();
+    const popped = connect().blpop('jobs', 0);
+    await waitUntil('BLPOP', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
+    const failing = (tx: Transaction): void => {
+      tx.decrby('a', 3);
+      tx.hset('item:1', { name: 'tea' });
+      tx.rpush('jobs', 'rolled back');
+      expect([tx.publish('news', 'rolled back'), tx.ftSearch('items', 'tea').total]).toEqual([1, 1]);
+      tx.incr('text');
+    };
+    expect(() => transact(failing)).toThrow('not an integer');
+    const own = new Error('own');
+    const flushing = (tx: Transaction): never => {
+      tx.flushall();
+      throw own;
+    };
+    expect(() => transact(flushing)).toThrow(expect.toSatisfy((error) => error === own));
+    expect([db.get('a'), db.dbsize(), db.ftSearch('items', 'tea').total]).toEqual(['10', 2, 0]);
+    transact((tx) => tx.publish('news', 'committed'));
+    expect((await messages.next()).value).toMatchObject({ channel: 'news', message: 'committed' });
+    transact((tx) => tx.rpush('jobs', 'committed'));
+    expect(await popped).toEqual(['jobs', 'committed']);
+    await db.async.call('SHUTDOWN').catch(() => {});
+    await server.close();
+    const restarted = await open({ dir });
+    expect([restarted.db.get('a'), restarted.db.dbsize()]).toEqual(['10', 2]);
+  });
+
+  test('a transaction commits at its first run while another client keeps writing its key', async () => {
+    const { db, transact, connect } = await start();
+    const rival = connect();
+    await rival.set('n', 0);
+    let runs = 0;
+    for (let round = 0; round < 20; round++) {
+      const writes = Array.from({ length: 200 }, () => rival.incr('n'));
+      await Promise.race(writes);
+      transact((tx) => {
+        runs++;
+        tx.set('n', Number(tx.get('n')) + 1);
+      });
+      await Promise.all(writes);
+    }
+    expect([runs, db.get('n')]).toEqual([20, String(20 * 201)]);
+  });
+
+  test('a transaction that is too long or too large is rolled back, even if its function ignores that', async () => {
+    const { db, transact } = await start({ 'client-query-buffer-limit': '1mb' });
+    const endless = (tx: Transaction): void => {
+      for (;;) tx.incr('n');
+    };
+    expect(() => db.transaction(endless, { timeout: 50 })).toThrow(/rolled back.*more than 50 ms/);
+    const ignoring = (tx: Transaction): void => expect(() => endless(tx)).toThrow(ABORTED);
+    expect(() => db.transaction(ignoring, { timeout: 50 })).toThrow(ABORTED);
+    const large = (tx: Transaction): void => {
+      for (let i = 0; i < 20; i++) tx.set(`key:${i}`, 'x'.repeat(100_000));
+    };
+    expect(() => transact(large)).toThrow(/rolled back.*client-query-buffer-limit/);
+    expect([db.dbsize(), transact((tx) => tx.incr('n'))]).toEqual([0, 1]);
+  });
+
+  test('nothing escapes a transaction', async () => {
+    const { db, transact } = await start();
+    for (const call of [() => db.multi().incr('a').exec(), () => db.watch('a', () => 0)])
+      expect(() => transact<unknown>(call), String(call)).toThrow(INVALID_STATE);
+    await expect(transact(() => [db.async.incr('a')])[0]).rejects.toEqual(INVALID_STATE);
+    expect(() => db.watch('a', () => db.transaction(() => 0))).toThrow(INVALID_STATE);
+    expect(() => transact((tx) => tx).incr('a')).toThrow(INVALID_STATE);
+    // @ts-expect-error
+    expect(() => db.transaction(async (tx) => tx.incr('a'))).toThrow(INVALID_ARGUMENT);
+    // @ts-expect-error
+    expect(() => db.transaction((tx) => Promise.resolve(tx.incr('a')))).toThrow(INVALID_ARGUMENT);
+    // @ts-expect-error
+    expect(() => db.transaction((tx) => tx.incr('a'), { timeOut: 5 })).toThrow(INVALID_ARGUMENT);
+    // @ts-expect-error
+    expect(() => transact((tx) => tx.scriptFlush())).toThrow('cannot be rolled back');
+    const swallowing = (): void =>
+      expect(() => db.transaction((tx) => tx.incr('a') + tx.llen('a'))).toThrow('WRONGTYPE');
+    expect(() => transact(swallowing)).toThrow(ABORTED);
+    expect([db.exists('a'), transact((tx) => tx.incr('a') + db.transaction(() => db.incr('a')))]).toEqual([0, 3]);
+  });
+
+  test("calls keep the program's order", async () => {
+    const { db, transact } = await start();
+    const { signal } = new AbortController();
+    const forms = [db.async, db.async.select(0).withSignal(signal), db.async.select(1)];
+    const pending: Promise<unknown>[] = [];
+    const value = 'x'.repeat(200);
+    for (let i = 0; i < 3000; i++) pending.push(db.async.set(`filler:${i}`, value), db.async.get(`filler:${i}`));
+    pending.push(db.async.set('k', 'first'));
+    db.set('k', 'second');
+    // Each form has a connection of its own. The scripts all write to database 0.
+    const append = "redis.call('SELECT', 0) return redis.call('RPUSH', 'log', ARGV[1])";
+    for (let i = 0; i < 60; i++) {
+      if (i % 10 === 9) transact((tx) => tx.rpush('log', i));
+      else pending.push(forms[i % 3].eval(append, [], [i]));
+    }
+    pending.push(db.async.select(2).set('k', 'new'));
+    expect(db.select(2).get('k')).toBe('new');
+    await Promise.all(pending);
+    expect([db.get('k'), db.lrange('log', 0, -1).map(Number)]).toEqual(['second', [...Array(60).keys()]]);
+  });
+
+  test('synchronous writes work with appendfsync always', async () => {
+    const { db, transact } = await start({ appendfsync: 'always' });
+    const pending = db.async.incr('n');
+    expect([db.incr('n'), db.multi().incr('n').exec(), transact((tx) => tx.incr('n'))]).toEqual([2, [3], 4]);
+    expect(await pending).toBe(1);
+  });
+
+  test('internal keys are neither listed nor counted', async () => {
+    const { db, transact } = await start({ databases: 1 });
+    db.incr('n');
+    await db.async.incr('n');
+    transact((tx) => tx.incr('n'));
+    expect([db.keys('*'), db.dbsize(), [...db.scanIterator()], db.randomkey()]).toEqual([['n'], 1, ['n'], 'n']);
+    expect(db.call('INFO', 'keyspace')).toContain('keys=1,expires=0,');
+  });
+
+  // An attached thread does not close the server.
+  if (role === 'an attached thread') return;
+
+  test('close() lets pending calls finish, and ends those that block', async () => {
+    const { server, db } = await start({ appendfsync: 'always' });
+    const blocked = db.async.blpop('never', 0).catch(({ code }) => code);
+    const pending = Array.from({ length: 3000 }, (_, i) => db.async.select(i < 2000 ? 0 : 1).incr('n'));
+    const closing = server.close();
+    expect(() => db.get('n')).toThrow(withCode('SKEIN_SERVER_CLOSED'));
+    await closing;
+    expect([(await Promise.all(pending)).at(-1), await blocked]).toEqual([1000, 'SKEIN_SERVER_CLOSED']);
+  });
+});
