@@ -8,7 +8,9 @@ import type {
   HashEntry,
   Integer,
   JsonInput,
+  JsonPath,
   JsonValue,
+  LegacyJsonPath,
   List,
   Named,
   PendingEntry,
@@ -2094,17 +2096,42 @@ export interface Commands<S, F extends Form> {
    * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
    * visits.
    */
-  jsonGet<T = JsonValue>(key: Value, ...path: Value[]): Result<S, F, T | null>;
+  jsonGet<T = JsonValue>(key: Value, path: JsonPath): Result<S, F, NoInfer<T>[] | null>;
   /**
    * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
    * visits.
    */
-  jsonGet<T = JsonValue>(key: Value, path?: List<Value>): Result<S, F, T | null>;
+  jsonGet<T = JsonValue>(key: Value, path?: LegacyJsonPath): Result<S, F, NoInfer<T> | null>;
+  /**
+   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
+   * visits.
+   */
+  jsonGet<T = JsonValue>(key: Value, path: Value): Result<S, F, NoInfer<T> | NoInfer<T>[] | null>;
+  /**
+   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
+   * visits.
+   */
+  jsonGet(key: Value, ...path: Value[]): Result<S, F, JsonValue | null>;
+  /**
+   * JSON.GET: Returns the values at one or more paths as JSON. Takes O(N) for the N bytes of the values that the path
+   * visits.
+   */
+  jsonGet(key: Value, path?: List<Value>): Result<S, F, JsonValue | null>;
   /**
    * JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the
    * path visits.
    */
-  jsonMget<T = JsonValue>(key: List<Value>, path: Value): Result<S, F, (T | null)[]>;
+  jsonMget<T = JsonValue>(key: List<Value>, path: JsonPath): Result<S, F, (NoInfer<T>[] | null)[]>;
+  /**
+   * JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the
+   * path visits.
+   */
+  jsonMget<T = JsonValue>(key: List<Value>, path: LegacyJsonPath): Result<S, F, (NoInfer<T> | null)[]>;
+  /**
+   * JSON.MGET: Returns the values at a path in several documents. Takes O(N) for the N bytes of the values that the
+   * path visits.
+   */
+  jsonMget<T = JsonValue>(key: List<Value>, path: Value): Result<S, F, (NoInfer<T> | NoInfer<T>[] | null)[]>;
   /**
    * JSON.TYPE: Returns the types of the values at a path. Takes O(N) for the N bytes of the values that the path
    * visits.
@@ -2281,7 +2308,7 @@ export interface Commands<S, F extends Form> {
     index: Value,
     query: Value,
     options?: FtSearchOptions,
-  ): Result<S, F, SearchResult<S, T>>;
+  ): Result<S, F, SearchResult<S, NoInfer<T>>>;
   /** FT.INFO: Describes an index. Takes O(N) for N documents, in steps. */
   ftInfo(index: Value): Result<
     S,
@@ -2396,7 +2423,7 @@ export interface Commands<S, F extends Form> {
   vsim<T = JsonValue>(
     key: Value,
     options: VsimOptions & { withattribs: true },
-  ): Result<S, F, { value: S; attributes: T | null; score?: number }[]>;
+  ): Result<S, F, { value: S; attributes: NoInfer<T> | null; score?: number }[]>;
   /**
    * VSIM: Returns the elements that are most similar to a vector or to an element. Takes O(D * log N) for N elements of
    * D dimensions; O(D * N) with TRUTH or a narrow filter.
@@ -2414,7 +2441,7 @@ export interface Commands<S, F extends Form> {
   vsim<T = JsonValue>(
     key: Value,
     options?: VsimOptions,
-  ): Result<S, F, { value: S; attributes: T | null; score?: number }[] | Scored<S>[] | S[]>;
+  ): Result<S, F, { value: S; attributes: NoInfer<T> | null; score?: number }[] | Scored<S>[] | S[]>;
   /**
    * VLINKS: Returns the neighbours of an element in each layer of the graph. Takes O(M) for M links; O(D * N) for one
    * of N elements of D dimensions that is not in the graph.
@@ -2464,7 +2491,7 @@ export interface Commands<S, F extends Form> {
     { quantization: string; raw: Buffer; l2Norm: number; quantizationRange?: number } | null | number[] | null
   >;
   /** VGETATTR: Returns the attributes of an element. Takes O(log N) for N elements. */
-  vgetattr<T = JsonValue>(key: Value, element: Value): Result<S, F, T | null>;
+  vgetattr<T = JsonValue>(key: Value, element: Value): Result<S, F, NoInfer<T> | null>;
   /** VISMEMBER: Tells whether a vector set has an element. Takes O(log N) for N elements. */
   vismember(key: Value, element: Value): Result<S, F, boolean>;
   /**

@@ -31,6 +31,11 @@ export type JsonValue = string | number | bigint | boolean | null | JsonValue[] 
 /** What JSON.stringify takes, and BigInts. What it would turn into null or `{}`, such as NaN or a Map, is refused. */
 export type JsonInput = string | number | bigint | boolean | null | object;
 
+/** A path that selects any number of values. The result is an array of all matches. */
+export type JsonPath = '$' | `$.${string}` | `$[${string}`;
+/** A path in the legacy syntax. The result is the first match. */
+export type LegacyJsonPath = `.${string}`;
+
 /** A member of a sorted set, or an element of a vector set with its similarity. */
 export interface Scored<S = string> {
   value: S;

@@ -1,10 +1,11 @@
 /** The values that the methods of `server.db` take and return. The compiler checks each call here, too. */
 import { inspect } from 'node:util';
 import { createClient } from 'redis';
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../../src/embedded/program-api.ts';
+import type { JsonValue } from '../../../../src/embedded/db/values/value-types.ts';
 
 let server: SkeinServer;
 let db: Db;
@@ -290,6 +291,22 @@ test('JSON goes in and out as values', () => {
   expect(db.vsim('v', { ele: 'a', filter: '.year == 1979' })).toEqual(['a']);
   expect(() => db.vsetattr('v', 'a', '{"year":1}' as never)).toThrow(INVALID);
   expect([db.vsetattr('v', 'a', null), db.vgetattr('v', 'a')]).toEqual([true, null]);
+});
+
+test('the type of a JSON result follows the path, and is never inferred from the variable', () => {
+  db.jsonSet('u', '$', { admin: false });
+  const all: boolean[] | null = db.jsonGet<boolean>('u', '$.admin');
+  const one: boolean | null = db.jsonGet<boolean>('u', '.admin');
+  const perKey: (boolean[] | null)[] = db.jsonMget<boolean>(['u', 'none'], '$.admin');
+  expect([all, one, perKey]).toEqual([[false], false, [[false], null]]);
+  expectTypeOf(db.jsonGet<boolean>('u', String('$.admin'))).toEqualTypeOf<boolean | boolean[] | null>();
+  expectTypeOf(db.jsonGet('u', '$.admin', '$.name')).toEqualTypeOf<JsonValue>();
+  // @ts-expect-error
+  db.jsonGet('u', '$.admin') satisfies boolean | null;
+  // @ts-expect-error
+  db.jsonGet('u') satisfies boolean | null;
+  // @ts-expect-error
+  db.vgetattr('v', 'a') satisfies { year: number } | null;
 });
 
 test('streams are trimmed by maxlen and minid', () => {
