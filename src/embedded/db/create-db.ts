@@ -139,9 +139,10 @@ class SyncDb extends Scans<Generator<unknown>> {
 }
 
 /** Returns true if the required parameters are the words of the command as they are, and it never has to wait. */
-function hasPlainCalls({ command, parts, parameters, results }: Signature): boolean {
+function hasPlainCalls({ command, parts, parameters, options, results }: Signature): boolean {
   return (
     parts.slice(1).every(({ kind }) => kind === 'parameter' || kind === 'option') &&
+    options.values().every(({ argument }) => argument.defaultValue === undefined) &&
     parameters.every(({ argument }) => argument.encoding === undefined && !(argument.arguments && argument.multiple)) &&
     !results.at(-1)!.isBinary &&
     (command.flagBits & FLAG.blocking) === 0 &&

@@ -28,7 +28,8 @@ export function wordsOf(signature: Signature, { values, options }: Given): { wor
     if (part.kind === 'word') words.push(part.word);
     else if (part.kind === 'count') countAt = words.push(0) - 1;
     else if (part.kind === 'option') {
-      if (isSet(options[part.name])) addOption(words, part.argument, options[part.name], signature, options);
+      const value = isSet(options[part.name]) ? options[part.name] : part.argument.defaultValue;
+      if (value !== undefined) addOption(words, part.argument, value, signature, options);
     } else {
       const value = values[next++];
       if (value === undefined && !part.isOptional) throw invalid(signature, `needs the argument ${part.name}`);

@@ -94,7 +94,10 @@ export class CallMaker {
   }
 
   private add(argument: MethodArgument, isCounted = false): unknown {
-    if (argument.optional && !isCounted && this.choice.chance(0.6)) return undefined;
+    if (argument.optional && !isCounted && this.choice.chance(0.6)) {
+      if (argument.defaultValue !== undefined) this.words.push(argument.token!, String(argument.defaultValue));
+      return undefined;
+    }
     const token = argument.token === undefined ? [] : [argument.token];
     if (argument.qualifies !== undefined) {
       if (!/^(MAXLEN|MINID)$/.test(this.words.at(-2)!)) return undefined;

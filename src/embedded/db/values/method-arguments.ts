@@ -11,6 +11,8 @@ export interface MethodArgument extends CommandDocArgument {
   property?: string;
   /** Its token stands between the token and the value of one of these options, which it follows in the list. */
   qualifies?: string[];
+  /** The value that is sent if the call omits this option. */
+  defaultValue?: number;
 }
 
 /** A command without a description of its arguments takes any words. */
@@ -33,6 +35,8 @@ const CHANGES: [RegExp, MethodArgument[] | Partial<MethodArgument>][] = [
   [/^json\.\S+ value$/, { encoding: 'json' }],
   // A value has no layout.
   [/^json\.get (indent|newline|space)$/, []],
+  // node-redis sends DIALECT 2 by default, so a query returns the same results through both.
+  [/^ft\.(search|aggregate) dialect$/, { defaultValue: 2 }],
   // All scores are named by the same word.
   [/^ft\.hybrid text-score$/, { property: 'textScoreAs' }],
   [/^ft\.hybrid vector-score$/, { property: 'vectorScoreAs' }],

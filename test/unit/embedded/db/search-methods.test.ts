@@ -41,12 +41,19 @@ test('ftSearch gives keys, fields, scores and distances', () => {
   expectResult(db.ftSearch('shoes', 'grüne', options).documents, [
     { id: 'shoe:1', score: expect.any(Number), sortkey: '#20', value: {} },
   ]);
-  const nearest = { params: { v: blobOf([0, 3]), k: 1 }, return: ['d', 'look'], dialect: 2 };
+  const nearest = { params: { v: blobOf([0, 3]), k: 1 }, return: ['d', 'look'] };
   expectResult(db.buffers.ftSearch('shoes', '*=>[KNN $k @look $v AS d]', nearest).documents, [
     { id: Buffer.from('boot:2'), value: { d: Buffer.from('4'), look: blobOf([0, 1]) } },
   ]);
   expectResult(db.ftSearch('shoes', 'boot', { filter: [['cost', '(15', 30]], language: 'english' }).total, 1);
   expect(() => db.ftSearch('shoes', '@cost:[')).toThrow('Syntax error');
+});
+
+test('queries use dialect 2 unless the call names another', () => {
+  // In dialect 1 single quotes do not make a phrase.
+  const query = "'boots red'";
+  expect([db.ftSearch('shoes', query).total, db.ftSearch('shoes', query, { dialect: 1 }).total]).toEqual([0, 1]);
+  expect(db.ftAggregate('shoes', query, [['LOAD', 1, '@name']]).results).toEqual([]);
 });
 
 test('ftHybrid, highlighting and suggestions', () => {
