@@ -3,11 +3,12 @@ import { atCaller } from '../errors.ts';
 import { type CallBatch, checkedResults } from './call-batch.ts';
 import type { CommandRunner } from './command-runner.ts';
 import { type Call, methodCall, resultOf, wordsCall } from './method-call.ts';
-import { QueuedCommands } from './multi.ts';
+import { checkWatchArguments, MULTI_USAGE, QueuedCommands } from './multi.ts';
 import { releaseRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import { Messages } from './subscription.ts';
 import { addMethods } from './typed-methods.ts';
+import { refuseSurplus } from './usage/argument-errors.ts';
 import { describe, ownRequest, requestOf, selected, type View } from './view.ts';
 
 /** The class behind AsyncDb. `buffers`, `select` and `withSignal` return new objects that share the runner. */
@@ -39,8 +40,8 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     return new PromiseDb({ ...this.#view, wantsBuffers: true }, this.#signal);
   }
 
-  select(db: number): PromiseDb {
-    return new PromiseDb(selected(this.#view, db), this.#signal);
+  select(db: number, ...surplus: unknown[]): PromiseDb {
+    return new PromiseDb(selected(this.#view, db, surplus), this.#signal);
   }
 
   withSignal(signal: AbortSignal): PromiseDb {
@@ -55,11 +56,13 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     }
   }
 
-  multi(): QueuedCommands {
+  multi(...surplus: unknown[]): QueuedCommands {
+    refuseSurplus(surplus, 'multi', MULTI_USAGE);
     return this.#multi(this.#view.runner);
   }
 
-  async watch(keys: unknown, body: (multi: QueuedCommands) => unknown): Promise<unknown> {
+  async watch(keys: unknown, body: (multi: QueuedCommands) => unknown, ...surplus: unknown[]): Promise<unknown> {
+    checkWatchArguments(body, surplus);
     const connection = this.#view.runner.lease(this.#view.db);
     try {
       try {
@@ -73,19 +76,21 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     }
   }
 
-  subscribe(channels: unknown): Promise<Messages> {
+  subscribe(...channels: unknown[]): Promise<Messages> {
     return this.#listen('SUBSCRIBE', channels);
   }
 
-  psubscribe(patterns: unknown): Promise<Messages> {
+  psubscribe(...patterns: unknown[]): Promise<Messages> {
     return this.#listen('PSUBSCRIBE', patterns);
   }
 
-  ssubscribe(channels: unknown): Promise<Messages> {
+  ssubscribe(...channels: unknown[]): Promise<Messages> {
     return this.#listen('SSUBSCRIBE', channels);
   }
 
-  async #listen(name: string, names: unknown): Promise<Messages> {
+  async #listen(name: string, [names, ...surplus]: unknown[]): Promise<Messages> {
+    const method = name.toLowerCase();
+    refuseSurplus(surplus, method, `for await (const { channel, message } of await db.async.${method}([name, …]))`);
     this.#signal?.throwIfAborted();
     const request = ownRequest(this.#view, name, names);
     const connection = this.#view.runner.lease(this.#view.db);

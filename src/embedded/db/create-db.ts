@@ -7,12 +7,13 @@ import { isAnsweredLater, mayWrite } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
 import type { Db } from './db-api.ts';
 import { methodCall, wordsCall } from './method-call.ts';
-import { QueuedCommands } from './multi.ts';
+import { checkWatchArguments, MULTI_USAGE, QueuedCommands } from './multi.ts';
 import { releaseRequest, takeRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import type { Signature } from './signature.ts';
 import { runTransaction } from './transaction.ts';
 import { addMethods } from './typed-methods.ts';
+import { refuseSurplus } from './usage/argument-errors.ts';
 import { addressed, callNow, describe, ownRequest, runNow, selected, type View } from './view.ts';
 
 /** Returns database 0 of a runner, with strings as results. A runner must have only one. */
@@ -73,8 +74,8 @@ class SyncDb extends Scans<Generator<unknown>> {
     return (this.#async ??= new PromiseDb(this.#view, undefined));
   }
 
-  select(db: number): SyncDb {
-    return new SyncDb(selected(this.#view, db));
+  select(db: number, ...surplus: unknown[]): SyncDb {
+    return new SyncDb(selected(this.#view, db, surplus));
   }
 
   call(...words: unknown[]): unknown {
@@ -96,14 +97,16 @@ class SyncDb extends Scans<Generator<unknown>> {
     return outcome.value;
   }
 
-  multi(): QueuedCommands {
+  multi(...surplus: unknown[]): QueuedCommands {
+    refuseSurplus(surplus, 'multi', MULTI_USAGE);
     // Any EXEC would end the watch.
     return this.#multi(() => this.#view.scope.inside !== 'watch');
   }
 
-  watch(keys: unknown, body: (multi: QueuedCommands) => unknown): unknown {
+  watch(keys: unknown, body: (multi: QueuedCommands) => unknown, ...surplus: unknown[]): unknown {
     const view = this.#view;
     try {
+      checkWatchArguments(body, surplus);
       if (view.scope.inside === 'watch') throw skeinError('SKEIN_INVALID_STATE', 'Calls of watch() cannot be nested');
       runNow(view, ownRequest(view, 'WATCH', keys));
     } catch (error) {

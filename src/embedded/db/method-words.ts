@@ -3,8 +3,8 @@
  * SKEIN_INVALID_ARGUMENT if the arguments do not fit.
  */
 import { isMap, isUint8Array } from 'node:util/types';
-import { skeinError } from '../errors.ts';
 import { isCount, isOpenBlock, nameInPair, propertyOf, type Signature } from './signature.ts';
+import { invalidCall, surplusError, unknownOptionError } from './usage/argument-errors.ts';
 import { jsonText } from './values/json-values.ts';
 import type { MethodArgument } from './values/method-arguments.ts';
 
@@ -24,6 +24,8 @@ export function wordsOf(signature: Signature, { values, options }: Given): { wor
   let hasEmptyList = false;
   let next = 0;
   let countAt = -1;
+  /** An optional parameter that the call omits. The server would take the next parameter for it. */
+  let omitted = '';
   for (const part of signature.parts) {
     if (part.kind === 'word') words.push(part.word);
     else if (part.kind === 'count') countAt = words.push(0) - 1;
@@ -32,7 +34,10 @@ export function wordsOf(signature: Signature, { values, options }: Given): { wor
       if (value !== undefined) addOption(words, part.argument, value, signature, options);
     } else {
       const value = values[next++];
-      if (value === undefined && !part.isOptional) throw invalid(signature, `needs the argument ${part.name}`);
+      if (value === undefined && !part.isOptional) throw invalidCall(signature, `needs the argument ${part.name}`);
+      if (value !== undefined && part.isOptional && omitted !== '')
+        throw invalidCall(signature, `takes ${part.name} only with ${omitted}`);
+      if (value === undefined && countAt < 0) omitted = part.name;
       if (value !== undefined && part.argument.multiple !== true) words.push(wordOf(part.argument, value, signature));
       else if (value !== undefined) {
         const count = addList(words, part.argument, value, signature);
@@ -53,8 +58,9 @@ export function isSet(value: unknown): boolean {
 /** Assigns the arguments of a call to the parameters and the options. */
 export function splitArguments(signature: Signature, given: readonly unknown[]): Given {
   // Other clients take the number of keys here. It would become a key, and the key an argument.
-  if (signature.command.isScript && typeof given[1] === 'number')
-    throw invalid(signature, 'takes an array of keys and one of arguments, and no number of keys');
+  if (signature.command.isScript && isNumeral(given[1]))
+    throw invalidCall(signature, 'takes an array of keys and one of arguments, and no number of keys');
+  if (typeof given.at(-1) === 'function') throw invalidCall(signature, 'takes no callback');
   const values: unknown[] = [];
   let at = 0;
   for (const { argument, isOptional } of signature.parameters) {
@@ -67,14 +73,33 @@ export function splitArguments(signature: Signature, given: readonly unknown[]):
     else {
       // The elements of a list are given one by one: hset(key, field, value).
       const end = isRest ? given.length : at + widthOf(argument);
+      if (isRest && beginsWithCount(signature, given, at))
+        throw invalidCall(signature, `takes an array for ${argument.name}, and no number of elements`);
       values.push(grouped(given.slice(at, end), argument));
       at = end;
     }
   }
   const options = given[at] ?? NO_OPTIONS;
-  if (given.length > at + 1 || !isRecord(options)) throw invalid(signature, 'has got too many arguments');
-  for (const name in options) if (!signature.options.has(name)) throw invalid(signature, `has no option ${name}`);
+  if (given.length > at + 1 || !isRecord(options)) throw surplusError(signature, given.slice(at));
+  for (const name in options) if (!signature.options.has(name)) throw unknownOptionError(signature, name, options);
   return { values, options };
+}
+
+function isNumeral(value: unknown): boolean {
+  return typeof value === 'string' ? /^\d+$/.test(value) : typeof value === 'number' || typeof value === 'bigint';
+}
+
+/**
+ * Returns true if the last list, which begins at `given[start]`, is written with the count that the method computes:
+ * `zdiffstore('d', 2, 'a', 'b')` or `httl('h', 'FIELDS', 1, 'f')`. The count would become an element.
+ */
+function beginsWithCount({ parts, command }: Signature, given: readonly unknown[], start: number): boolean {
+  if (parts.at(-2)?.kind !== 'count' || command.isScript) return false;
+  const before = parts.at(-3)!;
+  const hasToken = before.kind === 'word';
+  if (hasToken && String(given[start]).toUpperCase() !== before.word) return false;
+  const countAt = hasToken ? start + 1 : start;
+  return isNumeral(given[countAt]) && Number(given[countAt]) === given.length - countAt - 1;
 }
 
 function widthOf(argument: MethodArgument): number {
@@ -99,10 +124,10 @@ function addOption(
 ): void {
   const { token, qualifies } = argument;
   if (argument.type === 'pure-token') {
-    if (value !== true) throw invalid(signature, `takes true or false for ${argument.name}`);
+    if (value !== true) throw invalidCall(signature, `takes true or false for ${argument.name}`);
     if (qualifies === undefined) words.push(token);
     else if (qualifies.some((name) => isSet(all[name]))) words.splice(-1, 0, token);
-    else throw invalid(signature, `takes ${argument.name} only with ${qualifies.join(' or ')}`);
+    else throw invalidCall(signature, `takes ${argument.name} only with ${qualifies.join(' or ')}`);
   } else if (argument.multipleToken === true) {
     for (const one of elementsOf(argument, value, signature)) {
       words.push(token);
@@ -130,7 +155,7 @@ function elementsOf(argument: MethodArgument, list: unknown, signature: Signatur
   const nameAt = nameInPair(argument);
   if (nameAt === 1 && (isMap(list) || isRecord(list))) return scoredMembers(list, signature);
   if (typeof list === 'object' && list !== null && Symbol.iterator in list) return list as Iterable<unknown>;
-  if (widthOf(argument) === 1 || !isRecord(list)) throw invalid(signature, `takes a list for ${argument.name}`);
+  if (widthOf(argument) === 1 || !isRecord(list)) throw invalidCall(signature, `takes a list for ${argument.name}`);
   return nameAt === 0 ? Object.entries(list) : [list];
 }
 
@@ -139,10 +164,15 @@ function scoredMembers(scores: Fields | ReadonlyMap<unknown, unknown>, signature
   if (isMap(scores)) return Array.from(scores, ([value, score]) => ({ value, score }));
   const fields = scores as Fields;
   const entries = Object.entries(fields);
-  if (Object.hasOwn(fields, 'value') && Object.hasOwn(fields, 'score')) {
-    if (typeof fields['value'] !== 'number' && typeof fields['score'] === 'number') return [fields];
-    if (entries.length === 2)
-      throw invalid(signature, 'cannot tell whether { value, score } is one member or two. Pass an array or a Map');
+  if (Object.hasOwn(fields, 'score')) {
+    if (Object.hasOwn(fields, 'value') && typeof fields['value'] !== 'number' && typeof fields['score'] === 'number')
+      return [fields];
+    // An object such as { score: 100, member: '42' } describes one member, and its property names are not members.
+    if (entries.length === 2 || entries.some(([, score]) => typeof score !== 'number'))
+      throw invalidCall(
+        signature,
+        "takes a member as { score: 1, value: 'name' }. For a member named score, pass a Map",
+      );
   }
   return entries.map(([value, score]) => ({ value, score }));
 }
@@ -175,16 +205,16 @@ function partsOf(block: MethodArgument, value: unknown, signature: Signature): u
     : [];
   if (parts.length > 0 && !parts.includes(undefined)) return parts;
   const asArray = nameInPair(block) === 1 ? '' : ` or [${names.join(', ')}]`;
-  throw invalid(signature, `takes { ${names.join(', ')} }${asArray} for ${block.name}`);
+  throw invalidCall(signature, `takes { ${names.join(', ')} }${asArray} for ${block.name}`);
 }
 
 function wordOf({ type, encoding, name }: MethodArgument, value: unknown, signature: Signature): unknown {
   if (encoding === 'attributes' && typeof value === 'string')
-    throw invalid(signature, `takes its ${name} as an object, not as text`);
+    throw invalidCall(signature, `takes its ${name} as an object, not as text`);
   if (encoding !== undefined) return encoding === 'attributes' && value === null ? '' : jsonText(value);
   if (type !== 'double') return value;
   if (typeof value === 'bigint' && !Number.isSafeInteger(Number(value)))
-    throw invalid(signature, `would round ${value}, because ${name} is a floating-point number`);
+    throw invalidCall(signature, `would round ${value}, because ${name} is a floating-point number`);
   // A request refuses a large number, which here is no integer that may have been rounded.
   return Number.isFinite(value) ? String(value) : value;
 }
@@ -200,8 +230,4 @@ export function isWord(value: unknown): boolean {
 /** Returns true for `{ … }`, also of another realm, and not for a Date, a promise or a list. */
 function isRecord(value: unknown): value is Fields {
   return Object.prototype.toString.call(value) === '[object Object]' && !(Symbol.iterator in (value as object));
-}
-
-function invalid({ name }: Signature, text: string): Error {
-  return skeinError('SKEIN_INVALID_ARGUMENT', `${name}() ${text}`);
 }

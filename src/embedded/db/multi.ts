@@ -3,6 +3,16 @@ import { atCaller, skeinError } from '../errors.ts';
 import { CallBatch } from './call-batch.ts';
 import { type Call, methodCall, wordsCall } from './method-call.ts';
 import { addMethods } from './typed-methods.ts';
+import { refuseSurplus, usageError } from './usage/argument-errors.ts';
+
+export const MULTI_USAGE = "const results = db.multi().set('k', 'v').get('k').exec()";
+
+/** Throws SKEIN_INVALID_ARGUMENT unless the arguments of `watch` after its keys are exactly one function. */
+export function checkWatchArguments(body: unknown, surplus: readonly unknown[]): void {
+  const usage = "watch([key, …], (multi) => multi.set('k', 'v').exec())";
+  if (typeof body !== 'function') throw usageError('watch', 'needs a function as its second argument', usage);
+  refuseSurplus(surplus, 'watch', usage);
+}
 
 /** The class behind Multi. After `exec`, or after a call that has thrown, all methods throw SKEIN_INVALID_STATE. */
 export class QueuedCommands {
@@ -29,8 +39,9 @@ export class QueuedCommands {
     return this.#add(() => wordsCall(words, this.#wantsBuffers), QueuedCommands.prototype.call);
   }
 
-  exec(): unknown {
+  exec(...surplus: unknown[]): unknown {
     try {
+      refuseSurplus(surplus, 'exec', MULTI_USAGE);
       this.#close();
       return this.#run(this.#batch);
     } catch (error) {

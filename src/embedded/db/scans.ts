@@ -1,5 +1,5 @@
 /** The SCAN family as iterators. */
-import { skeinError } from '../errors.ts';
+import { refuseSurplus, usageError } from './usage/argument-errors.ts';
 import { scannedScores, tuples } from './values/shapes.ts';
 
 /** One iteration: the words of each step, and the elements of its reply. */
@@ -11,12 +11,15 @@ export class Scan {
   private readonly head: readonly unknown[];
   private readonly tail: unknown[] = [];
 
-  /** `head` has the words before the cursor. */
-  constructor(head: readonly unknown[], options: object = {}) {
+  /** `head` has the words before the cursor, and `given` the remaining arguments of the method. */
+  constructor(head: readonly [name: string, key?: unknown], [options = {}, ...surplus]: readonly unknown[]) {
     this.head = head;
+    const method = `${head[0].toLowerCase()}Iterator`;
+    const usage = `${method}(${head.length > 1 ? 'key, { match, count }' : '{ match, count, type }'})`;
+    if (typeof options !== 'object' || options === null) throw usageError(method, 'takes an object of options', usage);
+    refuseSurplus(surplus, method, usage);
     for (const [name, value] of Object.entries(options)) {
-      if (!['match', 'count', 'type'].includes(name))
-        throw skeinError('SKEIN_INVALID_ARGUMENT', `An iterator has no option ${name}`);
+      if (!['match', 'count', 'type'].includes(name)) throw usageError(method, `has no option ${name}`, usage);
       if (value !== undefined) this.tail.push(name, value);
     }
   }
@@ -52,19 +55,19 @@ export abstract class Scans<I> {
     return this.describe();
   }
 
-  scanIterator(options?: object): I {
-    return this.iterate(new Scan(['SCAN'], options));
+  scanIterator(...given: unknown[]): I {
+    return this.iterate(new Scan(['SCAN'], given));
   }
 
-  hscanIterator(key: unknown, options?: object): I {
-    return this.iterate(new Scan(['HSCAN', key], options));
+  hscanIterator(key: unknown, ...given: unknown[]): I {
+    return this.iterate(new Scan(['HSCAN', key], given));
   }
 
-  sscanIterator(key: unknown, options?: object): I {
-    return this.iterate(new Scan(['SSCAN', key], options));
+  sscanIterator(key: unknown, ...given: unknown[]): I {
+    return this.iterate(new Scan(['SSCAN', key], given));
   }
 
-  zscanIterator(key: unknown, options?: object): I {
-    return this.iterate(new Scan(['ZSCAN', key], options));
+  zscanIterator(key: unknown, ...given: unknown[]): I {
+    return this.iterate(new Scan(['ZSCAN', key], given));
   }
 }

@@ -7,6 +7,7 @@ import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
 import { hasMethod, needsConnection } from './command-forms.ts';
 import { type Signature, signatureOf } from './signature.ts';
+import { explainForeignMethods } from './usage/foreign-methods.ts';
 
 let signatures: readonly Signature[] | null = null;
 
@@ -29,6 +30,7 @@ export function addMethods<T extends object>(
       configurable: true,
     });
   }
+  explainForeignMethods(prototype, allSignatures());
 }
 
 /** Throws if `call` must not run the command, because all callers share the connection. */

@@ -8,6 +8,7 @@ import { type Call, resultOf } from './method-call.ts';
 import { isWord } from './method-words.ts';
 import { type Request, releaseRequest, takeRequest } from './request.ts';
 import { checkCallable } from './typed-methods.ts';
+import { refuseSurplus } from './usage/argument-errors.ts';
 
 export interface View {
   readonly runner: CommandRunner;
@@ -18,10 +19,11 @@ export interface View {
 }
 
 /**
- * Returns a copy for database `db`. Throws SKEIN_INVALID_ARGUMENT unless that is an integer from 0 on; the upper limit
- * is not checked.
+ * Returns a copy for database `db`. Throws SKEIN_INVALID_ARGUMENT unless that is an integer from 0 on and `surplus`,
+ * the further arguments of `select`, is empty. The upper limit is not checked.
  */
-export function selected(view: View, db: number): View {
+export function selected(view: View, db: number, surplus: readonly unknown[]): View {
+  refuseSurplus(surplus, 'select', 'const other = db.select(1)');
   if (!Number.isInteger(db) || db < 0) throw skeinError('SKEIN_INVALID_ARGUMENT', `There is no database ${db}`);
   return { ...view, db };
 }

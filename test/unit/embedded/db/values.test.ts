@@ -3,9 +3,9 @@ import { inspect } from 'node:util';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
+import type { JsonValue } from '../../../../src/embedded/db/values/value-types.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
 import type { SkeinServer } from '../../../../src/embedded/program-api.ts';
-import type { JsonValue } from '../../../../src/embedded/db/values/value-types.ts';
 
 let server: SkeinServer;
 let db: Db;

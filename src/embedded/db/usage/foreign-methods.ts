@@ -1,0 +1,81 @@
+/**
+ * Method names of ioredis and node-redis that a database does not have, such as `hSet`, `getBuffer` or `json.get`.
+ * Calling one throws an error that names the equivalent, instead of "is not a function".
+ */
+import { isProxy } from 'node:util/types';
+import { COMMANDS } from '../../../features/list.ts';
+import { atCaller, skeinError } from '../../errors.ts';
+import { needsConnection } from '../command-forms.ts';
+import type { Signature } from '../signature.ts';
+import { usageOf } from './argument-errors.ts';
+
+/** The equivalents of methods that are not commands, or whose command `call` refuses. The keys are in lower case. */
+const EQUIVALENTS = new Map([
+  ['pipeline', 'db.multi()'],
+  ['execaspipeline', 'exec()'],
+  ['sendcommand', 'db.call(name, ...words)'],
+  ['callbuffer', 'db.buffers.call(name, ...words)'],
+  ['definecommand', 'db.eval(script, keys, args)'],
+  ['duplicate', 'the same db, which also serves blocking commands and subscriptions'],
+  ['quit', 'server.close()'],
+  ['disconnect', 'server.close()'],
+  ...['', 'p', 's'].flatMap((prefix): [string, string][] => [
+    [`${prefix}subscribe`, `db.async.${prefix}subscribe(channels)`],
+    [`${prefix}unsubscribe`, 'close() of the subscription'],
+  ]),
+  ...['', 'h', 's', 'z'].flatMap((prefix): [string, string][] => [
+    [`${prefix}scanstream`, `db.${prefix}scanIterator()`],
+    [`${prefix}scaniterator`, `db.${prefix}scanIterator()`],
+  ]),
+]);
+/** node-redis groups the commands of modules: `client.json.get`. */
+const NAMESPACES = ['json', 'ft', 'bf'];
+/** node-redis has a method for each form of a reply: `zRangeWithScores`, `sPopCount`. */
+const REPLY_SUFFIX = /(count)?(with(scores?|values)?|novalues|justid)?$/;
+
+/**
+ * Adds the errors to the class with this prototype. A proxy at the end of the prototype chain provides them, so a
+ * lookup of an existing method never reaches it. Names without an equivalent stay undefined, in particular `then`.
+ */
+export function explainForeignMethods(prototype: object, signatures: readonly Signature[]): void {
+  const parent = Object.getPrototypeOf(prototype);
+  // Several classes share one base class, which may have the proxy already.
+  if (isProxy(parent)) return;
+  if (parent !== Object.prototype) return explainForeignMethods(parent, signatures);
+  const lookUp = (name: string): unknown =>
+    NAMESPACES.includes(name)
+      ? fallback((member) => thrower(`${name}.${member}`, equivalentOf(name + member, signatures)))
+      : thrower(name, equivalentOf(name, signatures));
+  Object.setPrototypeOf(prototype, fallback(lookUp));
+}
+
+/** Returns an object that has the members of Object.prototype, and asks `lookUp` for all other names. */
+function fallback(lookUp: (name: string) => unknown): object {
+  const get = (target: object, name: string | symbol, receiver: object): unknown =>
+    typeof name === 'symbol' || name in target ? Reflect.get(target, name, receiver) : lookUp(name);
+  return new Proxy({}, { get });
+}
+
+function thrower(name: string, equivalent: string | undefined): (() => never) | undefined {
+  if (equivalent === undefined) return undefined;
+  return function method() {
+    throw atCaller(skeinError('SKEIN_INVALID_ARGUMENT', `There is no method ${name}(). Use ${equivalent}`), method);
+  };
+}
+
+function equivalentOf(name: string, signatures: readonly Signature[]): string | undefined {
+  const lower = name.toLowerCase().replaceAll('_', '');
+  const find = (wanted: string) => signatures.find((one) => one.name.toLowerCase() === wanted);
+  const signature = find(lower) ?? find(lower.replace(REPLY_SUFFIX, ''));
+  if (signature !== undefined) return usageOf(signature);
+  const binary = find(lower.replace(/buffer$/, ''));
+  if (binary !== undefined) return `db.buffers.${usageOf(binary)}`;
+  return EQUIVALENTS.get(lower) ?? commandEquivalent(lower);
+}
+
+/** Returns the use of `call` for a command without a method: `info`, `xgroup`, or `configSet` for CONFIG SET. */
+function commandEquivalent(lower: string): string | undefined {
+  const command = COMMANDS.byId.find(({ fullName }) => fullName.replace('|', '') === lower);
+  if (command === undefined || (!command.isContainer && needsConnection(command))) return undefined;
+  return `db.call('${command.fullName.toUpperCase().replace('|', "', '")}', ...words)`;
+}
