@@ -1,7 +1,7 @@
 /** Turns the options of createServer into settings. */
 // The list adds the settings of the features to the table.
 import '../features/list.ts';
-import { mkdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { readSecretFiles } from '../config/secret-files.ts';
@@ -10,7 +10,7 @@ import { type ParseContext, Refusal, type SettingValue } from '../config/setting
 import type { LoadedSettings } from '../config/settings-parser.ts';
 import { SETTINGS, type SettingName, settingByName } from '../config/settings-table.ts';
 import { fromByteString, toByteString } from '../config/settings-words.ts';
-import { realDirectory } from '../env/files.ts';
+import { makeServerDirectory, realDirectory } from '../env/files.ts';
 import { randomHex } from '../env/random.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../env/runtime.ts';
 import { NO_DIRECTORY_PREFIX } from '../server/persistence/data-directory.ts';
@@ -138,7 +138,7 @@ function wordOf(given: string | number | boolean): string {
 
 function madeDirectory(_: string, path: string): string | null {
   const base = resolve(fromByteString(path));
-  mkdirSync(base, { recursive: true });
+  makeServerDirectory(base);
   const found = realDirectory(base);
   return found === null ? null : toByteString(found);
 }

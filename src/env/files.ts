@@ -17,16 +17,22 @@ export const OPEN = { read: 0, update: 1, create: 2 } as const;
 export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
 
 /**
+ * The rights of a new file or directory: a mode, which the umask reduces, or the path of a `model` whose owner, group
+ * and mode it inherits. If the model does not exist, it gets the default mode, and root gives it to the owner of the
+ * parent directory.
+ */
+export type Rights = number | InheritedRights;
+export type InheritedRights = { readonly model: string };
+
+/**
  * All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them
  * in a loop.
  */
 export interface Files {
   /** Returns the buffer size for sequential reads. A reader grows its buffer for a longer record or value. */
   readAheadBytes(): number;
-  /**
-   * Opens a file and returns its number. A new file gets `permissions` (default: `dataPermissions`), less the umask.
-   */
-  open(path: string, mode: OpenMode, permissions?: number): number;
+  /** Opens a file and returns its number. A new file gets `rights` (default: `dataPermissions`). */
+  open(path: string, mode: OpenMode, rights?: Rights): number;
   close(fd: number): void;
   size(fd: number): number;
   /** Returns the number of bytes read, 0 at the end of the file. */
@@ -51,15 +57,22 @@ export interface Files {
   exists(path: string): boolean;
   /** Returns the names in a directory, unordered, or none if it does not exist. */
   list(path: string): string[];
-  /** Creates a directory and its parents. */
-  makeDirectory(path: string): void;
+  /** Creates a directory and its parents. Only the last directory gets `rights`. */
+  makeDirectory(path: string, rights?: InheritedRights): void;
 }
 
 export const systemFiles: Files = {
   readAheadBytes: () => 1024 * 1024,
-  open(path, mode, permissions) {
-    if (mode === OPEN.create) permissions ??= dataPermissions(path);
-    return fs.openSync(path, mode === OPEN.read ? 'r' : mode === OPEN.update ? 'r+' : 'wx+', permissions);
+  open(path, mode, rights) {
+    if (mode !== OPEN.create) return fs.openSync(path, mode === OPEN.read ? 'r' : 'r+');
+    const fd = fs.openSync(path, 'wx+', typeof rights === 'number' ? rights : dataPermissions(path));
+    try {
+      if (typeof rights === 'object') inheritFromModel(path, rights.model);
+      return fd;
+    } catch (error) {
+      fs.closeSync(fd);
+      throw error;
+    }
   },
   close(fd) {
     fs.closeSync(fd);
@@ -109,10 +122,20 @@ export const systemFiles: Files = {
   list(path) {
     return fs.existsSync(path) ? fs.readdirSync(path) : [];
   },
-  makeDirectory(path) {
-    fs.mkdirSync(path, { recursive: true });
+  makeDirectory(path, rights) {
+    const created = fs.mkdirSync(path, { recursive: true });
+    if (created !== undefined && rights !== undefined) inheritFromModel(path, rights.model);
   },
 };
+
+/** This file makes Git, and tools that follow its rules such as Tailwind's scanner, skip the directory that has it. */
+export const GITIGNORE = { name: '.gitignore', content: Buffer.from('*\n') };
+
+/** Creates the directory `dir` of a server, with a GITIGNORE, unless it exists. Throws the system's error. */
+export function makeServerDirectory(path: string): void {
+  if (fs.mkdirSync(path, { recursive: true }) !== undefined)
+    fs.writeFileSync(`${path}/${GITIGNORE.name}`, GITIGNORE.content);
+}
 
 /** The permissions of a new file with passwords or other secrets. */
 export const OWNER_ONLY = 0o600;
@@ -136,16 +159,38 @@ export function dataPermissions(path: string): number {
  */
 export function inheritPermissions(replacement: string, path: string): void {
   const old = fs.statSync(path, { throwIfNoEntry: false });
-  if (old?.isFile() !== true) return;
-  const own = fs.statSync(replacement);
-  let permissions = old.mode & 0o777;
-  if (own.uid === old.uid && own.gid === old.gid && (own.mode & 0o777) === permissions) return;
-  changeRights(replacement, (file) => {
+  if (old?.isFile() === true) setRights(replacement, fs.statSync(replacement), old);
+}
+
+/** Gives the new file or directory at `path` the rights of `modelPath`: see Rights. Throws the system's error. */
+function inheritFromModel(path: string, modelPath: string): void {
+  if (IS_WINDOWS) return;
+  const [own, parent] = [fs.statSync(path), fs.statSync(dirname(path))];
+  const model = fs.statSync(modelPath, { throwIfNoEntry: false });
+  if (model === undefined) {
+    if (own.uid === 0 && parent.uid !== 0) setRights(path, own, { uid: parent.uid, gid: parent.gid, mode: own.mode });
+  } else if ((parent.mode & SET_GROUP_ID) === 0) {
+    // The model may be read-only, for example after a restore from a backup.
+    setRights(path, own, { uid: model.uid, gid: model.gid, mode: model.mode | OWNER_ONLY });
+  } else {
+    // The directory may have been shared with its group after the model was created.
+    setRights(path, own, { uid: model.uid, gid: own.gid, mode: own.mode | (own.gid === model.gid ? model.mode : 0) });
+  }
+}
+
+type Ownership = Pick<fs.Stats, 'uid' | 'gid' | 'mode'>;
+
+/** Changes the owner, group and mode of `path` from `own` to `wanted`, as far as the system allows. */
+function setRights(path: string, own: fs.Stats, wanted: Ownership): void {
+  const mask = own.isDirectory() ? SET_GROUP_ID | 0o777 : 0o777;
+  let permissions = wanted.mode & mask;
+  if (own.uid === wanted.uid && own.gid === wanted.gid && (own.mode & mask) === permissions) return;
+  changeRights(path, (file) => {
     // Only root can give a file away. Others keep it, because they have written its content.
-    if (own.uid !== old.uid) tryChown(file, old.uid, -1);
+    if (own.uid !== wanted.uid) tryChown(file, wanted.uid, -1);
     // The rights of the old group must not go to another one.
-    if (own.gid !== old.gid && !tryChown(file, -1, old.gid)) permissions &= ~GROUP_BITS;
-    if ((own.mode & 0o777) !== permissions) fs.chmodSync(file, permissions);
+    if (own.gid !== wanted.gid && !tryChown(file, -1, wanted.gid)) permissions &= ~GROUP_BITS;
+    if ((own.mode & mask) !== permissions) fs.chmodSync(file, permissions);
   });
 }
 
@@ -273,17 +318,11 @@ export function readWhole(files: Files, path: string): Buffer {
 
 /**
  * Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. It keeps the
- * permissions of the old one. `permissions` hold while it is written, and afterwards if there was no old one.
+ * permissions of the old one. `rights` hold while it is written, and afterwards if there was no old one.
  */
-export function replaceFile(
-  files: Files,
-  directory: string,
-  name: string,
-  content: Buffer,
-  permissions?: number,
-): void {
+export function replaceFile(files: Files, directory: string, name: string, content: Buffer, rights?: Rights): void {
   const temporary = `${directory}/temp-${name}`;
-  writeSynced(files, temporary, content, permissions);
+  writeSynced(files, temporary, content, rights);
   files.rename(temporary, `${directory}/${name}`);
   files.syncDirectory(directory);
 }
@@ -346,9 +385,9 @@ export async function syncDirectoryInPool(path: string): Promise<void> {
 }
 
 /** Creates or replaces a small file and syncs it. Removes it if that fails. */
-export function writeSynced(files: Files, path: string, content: Buffer, permissions?: number): void {
+export function writeSynced(files: Files, path: string, content: Buffer, rights?: Rights): void {
   files.remove(path);
-  const fd = files.open(path, OPEN.create, permissions);
+  const fd = files.open(path, OPEN.create, rights);
   try {
     writeAllParts(files, fd, [content], 0);
     files.syncData(fd);

@@ -3,10 +3,11 @@
  * of its own, which it may end and change. A server inside another program has one that does neither
  * (src/embedded/embedded-host.ts).
  */
-import { mkdirSync, writeSync } from 'node:fs';
+import { writeSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
 import { type Clock, microsecondClock, systemClock } from './clock.ts';
 import { collectGarbage, collector } from './compiler.ts';
+import { makeServerDirectory } from './files.ts';
 import { containerMemoryLimit } from './memory-limit.ts';
 import { trimHeapsOfLibc } from './page-advice.ts';
 
@@ -110,7 +111,7 @@ export const processHost: Host = {
   print: (line) => void writeSync(1, line),
   complain: (text) => void process.stderr.write(`${text}\n`),
   enterDirectory(dir, creates = false) {
-    if (creates) mkdirSync(dir, { recursive: true });
+    if (creates) makeServerDirectory(dir);
     process.chdir(dir);
   },
   exit: (code) => process.exit(code),

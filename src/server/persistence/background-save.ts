@@ -3,6 +3,7 @@
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { errnoOf, type Files, systemFiles } from '../../env/files.ts';
 import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
+import { rdbRightsIn } from '../../storage/files/data-set-rights.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
 import { RdbOutput, type RdbSink } from '../../storage/files/rdb/rdb-output.ts';
 import { EntryTooLarge, RestoreOutput } from '../../storage/files/restore-output.ts';
@@ -103,7 +104,7 @@ class SaveRun {
   }
 
   private writeFile({ shards, directory, workingName, finalName }: SaveFile): void {
-    const file = new RdbFileWriter(this.files, `${directory}/${workingName}`);
+    const file = new RdbFileWriter(this.files, `${directory}/${workingName}`, rdbRightsIn(directory));
     this.open = file;
     this.write(shards, this.beginFile(shards, file));
     file.finish(directory, `${directory}/${finalName}`);

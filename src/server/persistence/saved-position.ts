@@ -5,6 +5,7 @@
  * Invariant: the file counts only for the data set and the journal positions that it names, and a start removes it
  * before any change.
  */
+
 import { crc32 } from 'node:zlib';
 import { readWhole, replaceFile } from '../../env/files.ts';
 import {
@@ -14,6 +15,7 @@ import {
   type StreamPosition,
 } from '../../storage/backlog/stream-position.ts';
 import { type DataSetLocation, readDataSet } from '../../storage/files/data-set.ts';
+import { fileRightsIn } from '../../storage/files/data-set-rights.ts';
 import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 
 const NAME = 'skein.replication';
@@ -29,7 +31,13 @@ function format(home: DataSetLocation, memory: JournalMemory, position: StreamPo
 
 /** Writes the file. The journals must be sealed. Throws DamageError and system errors. */
 export function savePosition(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): void {
-  replaceFile(home.files, home.directory, NAME, Buffer.from(format(home, memory, position), 'latin1'));
+  replaceFile(
+    home.files,
+    home.directory,
+    NAME,
+    Buffer.from(format(home, memory, position), 'latin1'),
+    fileRightsIn(home.directory),
+  );
 }
 
 /** Reads and removes the file. The journals must have been recovered. Returns null if there is no valid file. */

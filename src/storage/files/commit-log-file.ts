@@ -7,6 +7,7 @@ import { closeQuietly, type Files, OPEN, readFully, readWhole, removeQuietly, wr
 import { COMMIT_LOG_BYTES, ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
 import { DamageError } from './damage.ts';
 import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
+import { fileRightsIn } from './data-set-rights.ts';
 import { readFileLine } from './journal-file.ts';
 
 /**
@@ -43,7 +44,7 @@ export function createCommitLog(location: DataSetLocation): number {
   const { files } = location;
   const path = commitLogPath(location);
   files.remove(path);
-  const fd = files.open(path, OPEN.create);
+  const fd = files.open(path, OPEN.create, fileRightsIn(location.directory));
   try {
     const zeros = Buffer.alloc(FILL_BYTES);
     for (let at = 0; at < COMMIT_LOG_BYTES; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);

@@ -9,6 +9,7 @@
  *   skein.commits                         copies of the newest bytes of the increments (commit-log-file.ts)     overwritten in place
  *   skein.taken-over                      if there are files of a Redis server: which (redis-files.ts)
  *   appendonly.aof.manifest               stops a Redis server from starting here (redis-fence.ts)
+ *   .gitignore                            keeps Git and source scanners out
  *
  * Invariant 1: a manifest names a file only after the file's content and name are on stable storage.
  * Invariant 2: a data set appears as a whole. It is made under a working name and synced. Then it is renamed or, if the
@@ -16,7 +17,7 @@
  *              interrupted move. Remains of an interrupted creation are removed by the next one.
  */
 import { crc32 } from 'node:zlib';
-import { type Files, readWhole, removeQuietly, replaceFile } from '../../env/files.ts';
+import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
 import {
   formatManifest,
@@ -27,6 +28,7 @@ import {
   type ShardManifest,
 } from './aof-manifest.ts';
 import { DamageError } from './damage.ts';
+import { directoryRightsOf, fileRightsIn, TOP_MANIFEST } from './data-set-rights.ts';
 import { BaseWriter, createBaseMemory, createIncrement } from './journal-file.ts';
 import { fenceOffRedis } from './redis-fence.ts';
 import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
@@ -57,7 +59,7 @@ export interface DataSet extends Sharding {
 /** Thrown if the directory cannot be used. The text says why. */
 export class DataSetError extends Error {}
 
-export const TOP_MANIFEST = 'skein.manifest';
+export { TOP_MANIFEST };
 export const COMMIT_LOG = 'skein.commits';
 /** The format of a manifest with a striped map. Versions that know only ranges refuse it. */
 const STRIPED_FORMAT = 2;
@@ -186,10 +188,11 @@ function removeDirectoryQuietly(files: Files, path: string): void {
 export function beginMaking({ files, directory }: DataSetLocation, shards: number): string[] {
   const making = `${directory}.making`;
   files.removeDirectory(making);
-  files.makeDirectory(making);
+  files.makeDirectory(making, directoryRightsOf(directory));
+  writeSynced(files, `${making}/${GITIGNORE.name}`, GITIGNORE.content, fileRightsIn(making));
   return Array.from({ length: shards }, (_, shard) => {
     const path = `${making}/${shardDirectoryName(shard)}`;
-    files.makeDirectory(path);
+    files.makeDirectory(path, directoryRightsOf(directory));
     return path;
   });
 }
@@ -213,12 +216,12 @@ export function finishMaking(
     const increment = createIncrement(order);
     files.close(increment.fd);
     const manifest = formatManifest({ base: bases[shard] ?? null, increments: [increment.file] });
-    replaceFile(files, shardPath, manifestFileName(prefix), manifest);
+    replaceFile(files, shardPath, manifestFileName(prefix), manifest, fileRightsIn(making));
   }
   const known = describeRedisFiles(location);
-  if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known);
+  if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known, fileRightsIn(making));
   const dataSet = { shards, ...(isStriped && { isStriped }), id: randomHex(16) };
-  replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet));
+  replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet), fileRightsIn(making));
   const aside = moveToFinalPath(location, asideName);
   fenceOffRedis(location);
   return { dataSet, aside };
@@ -271,9 +274,10 @@ function moveToFinalPath(location: DataSetLocation, asideName = ASIDE): string |
     return index !== undefined && (incoming.has(name) || Number(index) >= shards);
   });
   if (old.includes(TOP_MANIFEST)) old.unshift(...old.splice(old.indexOf(TOP_MANIFEST), 1));
-  if (old.length > 0) files.makeDirectory(aside);
+  if (old.length > 0) files.makeDirectory(aside, directoryRightsOf(directory));
   for (const name of old) files.rename(`${directory}/${name}`, `${aside}/${name}`);
   files.syncDirectory(directory);
+  if (present.includes(GITIGNORE.name)) incoming.delete(GITIGNORE.name);
   const names = [...incoming].filter((name) => name !== TOP_MANIFEST && !name.startsWith('temp-'));
   for (const name of names) files.rename(`${making}/${name}`, `${directory}/${name}`);
   files.syncDirectory(directory);

@@ -10,6 +10,7 @@ import { Journal } from '../journal/journal.ts';
 import { createJournalMemory, type JournalMemory, openJournal, POLICY } from '../journal/journal-memory.ts';
 import { type FileLine, formatFileLine, MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
 import { baseFileName, incrementFileName, type ManifestFile } from './aof-manifest.ts';
+import { fileRightsIn } from './data-set-rights.ts';
 
 /** Which file to create. `start` is the position of its first record. */
 export interface FileOrder {
@@ -47,7 +48,7 @@ export function prepareIncrement({
 }: Omit<FileOrder, 'start' | 'shard' | 'shards'>): number {
   const path = `${directory}/${incrementFileName(prefix, sequence)}`;
   files.remove(path);
-  return files.open(path, OPEN.create);
+  return files.open(path, OPEN.create, fileRightsIn(directory));
 }
 
 /** Writes the first line of a prepared increment. Does not sync. */
@@ -91,7 +92,7 @@ function createFile({ files, directory, sequence, shard, shards, start }: FileOr
   const line = formatFileLine({ shard, shards, start, salt });
   const fileBytes = line.length;
   files.remove(`${directory}/${name}`);
-  const fd = files.open(`${directory}/${name}`, OPEN.create);
+  const fd = files.open(`${directory}/${name}`, OPEN.create, fileRightsIn(directory));
   try {
     writeAllParts(files, fd, [line], 0);
     files.syncData(fd);

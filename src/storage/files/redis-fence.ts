@@ -7,6 +7,7 @@
 import { readWhole, replaceFile } from '../../env/files.ts';
 import { FENCE_MARK, manifestFileName } from './aof-manifest.ts';
 import type { DataSetLocation } from './data-set.ts';
+import { fileRightsIn } from './data-set-rights.ts';
 
 const FENCE =
   `${FENCE_MARK} This directory has data of Skein that Redis and Valkey cannot see. To go back to them, run: skein export --help. ` +
@@ -22,7 +23,7 @@ export function fenceOffRedis({ files, parent, directory, prefix }: DataSetLocat
     files.makeDirectory(directory);
     files.syncDirectory(parent);
   }
-  replaceFile(files, directory, name, Buffer.concat([Buffer.from(FENCE, 'latin1'), content]));
+  replaceFile(files, directory, name, Buffer.concat([Buffer.from(FENCE, 'latin1'), content]), fileRightsIn(directory));
 }
 
 /** Returns the content of a manifest as Redis wrote it. */

@@ -223,6 +223,7 @@ describeSkein('a disk that', () => {
     const again = servers.add(await server.restart(planted([])));
     await expectAll(again, ['first', 'later', 'last', ...acknowledged]);
     expect(readdirSync(join(again.directory, 'appendonlydir')).sort()).toEqual([
+      '.gitignore',
       'appendonly.aof.manifest',
       'shard-0',
       'shard-1',

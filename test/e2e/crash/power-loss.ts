@@ -38,8 +38,8 @@ const note = (word: string, ...paths: string[]): string =>
 const NOTE_NAMES: readonly Plant[] = [
   {
     file: 'src/env/files.ts',
-    text: 'return fs.openSync(path, mode === OPEN.read',
-    replacement: `if (mode === OPEN.create) ${note('made', 'path')} return fs.openSync(path, mode === OPEN.read`,
+    text: "const fd = fs.openSync(path, 'wx+',",
+    replacement: `${note('made', 'path')} const fd = fs.openSync(path, 'wx+',`,
   },
   {
     file: 'src/env/files.ts',

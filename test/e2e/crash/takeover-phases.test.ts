@@ -44,7 +44,7 @@ const PHASES: [string, Plant][] = [
 ];
 
 /** Files with these names are meant to remain. */
-const KEPT = /^(appendonly\.aof|shard-\d+$|skein\.manifest$|skein\.taken-over$)/;
+const KEPT = /^(\.gitignore$|appendonly\.aof|shard-\d+$|skein\.manifest$|skein\.taken-over$)/;
 
 describeWith(['redis-server'], 'kill while Redis files are taken over', () => {
   const servers = new ServerGroup();

@@ -145,7 +145,7 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   expect(names()).toEqual(['appendonlydir']);
   expect(readdirSync(server.directory).filter(isLock)).toHaveLength(2);
   const always = readdirSync(home).filter((name) => name !== COMMIT_LOG);
-  expect(always.sort()).toEqual(['appendonly.aof.manifest', 'shard-0', 'shard-1', 'skein.manifest']);
+  expect(always.sort()).toEqual(['.gitignore', 'appendonly.aof.manifest', 'shard-0', 'shard-1', 'skein.manifest']);
   for (let shard = 0; shard < SHARDS; shard++) expect(readdirSync(join(home, `shard-${shard}`))).toHaveLength(3);
   const open = readdirSync(`/proc/${server.pid}/fd`).map((fd) => targetOf(`/proc/${server.pid}/fd/${fd}`));
   const files = open.filter((path) => path.startsWith(`${server.directory}/`));

@@ -4,7 +4,7 @@
  * Invariant 1: the file gets its final name only when it is complete and on stable storage.
  */
 
-import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts } from '../../../env/files.ts';
+import { closeQuietly, type Files, OPEN, type Rights, removeQuietly, writeAllParts } from '../../../env/files.ts';
 import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { RdbSink } from './rdb-output.ts';
 
@@ -18,11 +18,11 @@ export class RdbFileWriter implements RdbSink {
   private isOpen = true;
 
   /** Creates the file at `path`; replaces an existing one. */
-  constructor(files: Files, path: string) {
+  constructor(files: Files, path: string, rights?: Rights) {
     this.files = files;
     this.path = path;
     files.remove(path);
-    this.fd = files.open(path, OPEN.create);
+    this.fd = files.open(path, OPEN.create, rights);
   }
 
   write(bytes: Buffer): void {
