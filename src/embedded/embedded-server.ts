@@ -91,6 +91,8 @@ export interface OwnOptions {
   place?: Place;
   /** The settings of the last owner. */
   inherited?: ExplicitSettings;
+  /** Called after the settings of a process that joins have been applied. */
+  onSettings?: () => void;
 }
 
 /** @internal */
@@ -109,7 +111,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     // A failure may end the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
-    door?.serve({ server, acceptor, worker: worker.thread! });
+    door?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
     if (follows) server.clock.followFakeTimers(host.closed);
     return server;
   } catch (error) {

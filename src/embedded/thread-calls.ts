@@ -37,6 +37,7 @@ export interface ThreadData {
 /** The messages from the server's thread to the program. `number` is that of the call that is answered. */
 export type FromThread =
   | { kind: 'started'; host: string; port: number; url: string; program: ProgramAdmission }
+  | { kind: 'address'; host: string; port: number; url: string }
   | { kind: 'answer'; number: number; kept: KeptBytes | null }
   | ({ kind: 'refusal'; number: number } & SentError)
   | ({ kind: 'ended' } & SentError)
@@ -53,8 +54,11 @@ export async function serveProgram(port: MessagePort, { options, place, wantsLog
     else port.unref();
   };
   let server: EmbeddedServer;
+  const address = () => ({ host: server.host, port: server.port, url: server.port === 0 ? '' : server.url });
+  // Before the start has ended, the message `started` is still to come, and will have the address.
+  const onSettings = (): void => server && send({ kind: 'address', ...address() });
   try {
-    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock), place });
+    server = await startInThisThread({ ...options, log }, { clock: new SharedClock(clock), place, onSettings });
   } catch (error) {
     return end(error);
   }
@@ -78,8 +82,7 @@ export async function serveProgram(port: MessagePort, { options, place, wantsLog
     if (call.kind === 'close') closing = answered;
   });
   const program = threads.admitProgram();
-  const url = server.port === 0 ? '' : server.url;
-  const started: FromThread = { kind: 'started', host: server.host, port: server.port, url, program };
+  const started: FromThread = { kind: 'started', ...address(), program };
   port.postMessage(started, [program.lifeline]);
 }
 

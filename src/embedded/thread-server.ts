@@ -85,6 +85,7 @@ class ThreadServer implements SkeinServer {
     closed.promise.catch(() => {});
     thread.on('message', (message: FromThread) => {
       if (message.kind === 'log') log(message.line);
+      else if (message.kind === 'address') this.address = message;
       else if (message.kind === 'ended') this.failure = receivedError(message);
       else if (message.kind === 'answer') this.take(message.number)?.resolve(message.kept);
       else if (message.kind === 'refusal') this.take(message.number)?.reject(receivedError(message));

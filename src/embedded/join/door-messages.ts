@@ -2,8 +2,9 @@
  * What is said at the door of a directory's owner: lines of JSON, until a connection turns to RESP.
  *
  *   join     joiner: join ──► owner: prove, with the secret of its door ──► joiner creates the file that is asked for:
- *            proved, with its settings ──► owner, once it serves: welcome
- *            The connection stays, for ping and pong. Its end tells the joiner that the owner is gone.
+ *            proved, with its settings ──► owner, once it serves and has applied them: warnings, welcome
+ *            The connection stays, for ping and pong, and for a new welcome whenever its content changes. Its end
+ *            tells the joiner that the owner is gone.
  *   db       joiner: db, with the token ──► owner: `+<its id>`. Then RESP3, with all rights
  *   client   joiner: client, with the token. Then RESP, as on a port
  */
@@ -24,10 +25,20 @@ export const THIS_THREAD = `${process.pid}:${threadId}:${performance.timeOrigin}
 const MAX_MESSAGE_BYTES = 1024 * 1024;
 const LF = 10;
 
+export interface Proved {
+  readonly kind: 'proved';
+  /** THIS_THREAD of the program that joins. */
+  readonly thread: string;
+  readonly settings: ExplicitSettings;
+  /** True if the joiner has joined an earlier owner, and `settings` are the settings of that owner. */
+  readonly isRejoin: boolean;
+  /** When the joiner started, as Unix time in ms. It is 0 for the owner's own link thread. */
+  readonly startedMs: number;
+}
+
 export type ToOwner =
   | { kind: 'join'; protocol: number }
-  /** `thread` is that of the program that joins. */
-  | { kind: 'proved'; thread: string; settings: ExplicitSettings }
+  | Proved
   | { kind: 'ping' }
   | { kind: 'db' | 'client'; token: string };
 
@@ -37,6 +48,8 @@ export interface Welcome {
   readonly token: string;
   /** The next owner inherits these. */
   readonly settings: ExplicitSettings;
+  /** True for the youngest joiner, which should be the next owner: a rolling reload replaces it last, if at all. */
+  readonly isSuccessor: boolean;
   readonly host: string;
   readonly port: number;
   readonly password: string;
@@ -47,6 +60,7 @@ export type FromOwner =
   | Welcome
   | { kind: 'prove'; nonce: string; secret: string }
   | { kind: 'pong' }
+  | { kind: 'warning'; text: string }
   | { kind: 'refusal'; text: string };
 
 /** What a process that has joined needs for further connections. */

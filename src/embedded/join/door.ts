@@ -1,6 +1,7 @@
 /** The owner's side: it admits other openers of its directory, and serves their connections (door-messages.ts). */
 import { existsSync } from 'node:fs';
 import net from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
@@ -16,9 +17,19 @@ import { makeOwnClient } from '../db/own-client.ts';
 import { SIZE_SETTINGS, type SizeLimits } from '../db/request-size.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
-import { FAREWELL, nextMessage, PROTOCOL, sendMessage, THIS_THREAD, type ToOwner } from './door-messages.ts';
+import { configSetOf } from './config-set.ts';
+import {
+  FAREWELL,
+  nextMessage,
+  PROTOCOL,
+  type Proved,
+  sendMessage,
+  THIS_THREAD,
+  type ToOwner,
+  type Welcome,
+} from './door-messages.ts';
 import { DoorPath, type Place, proofPath } from './door-path.ts';
-import { explicitSettings, settingsConflict } from './shared-settings.ts';
+import { SharedSettings } from './shared-settings.ts';
 
 /** What CLIENT LIST shows. */
 const CLIENT_NAME = 'joined';
@@ -27,17 +38,26 @@ interface Served {
   readonly server: EmbeddedServer;
   readonly acceptor: Acceptor;
   readonly worker: WorkerThread;
+  /** Called after a joiner's settings have been applied, which may change the server's URL. */
+  readonly onSettings?: () => void;
+}
+
+/** A process that has been admitted. */
+interface Joiner {
+  readonly startedMs: number;
+  lastWelcome: Welcome | null;
 }
 
 /** It is open from before the data is loaded until the host ends, so that joiners know that somebody is at work. */
 export class Door {
   private readonly place: Place;
-  private readonly loaded: LoadedSettings;
+  private readonly settings: SharedSettings;
   private readonly host: EmbeddedHost;
   private readonly id = randomHex(8);
   private readonly token = randomHex(16);
   private readonly sockets = new Set<net.Socket>();
   private readonly connections = new Map<Connection, net.Socket>();
+  private readonly joiners = new Map<net.Socket, Joiner>();
   /** What waits until the server serves. */
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
   private served: Served | null = null;
@@ -45,7 +65,7 @@ export class Door {
 
   constructor(place: Place, loaded: LoadedSettings, host: EmbeddedHost) {
     this.place = place;
-    this.loaded = loaded;
+    this.settings = new SharedSettings(loaded);
     this.host = host;
   }
 
@@ -81,6 +101,7 @@ export class Door {
     socket.on('close', () => {
       this.sockets.delete(socket);
       this.waiting.delete(socket);
+      if (this.joiners.delete(socket)) this.host.enter(() => this.sendWelcomes());
     });
     const message = await nextMessage<ToOwner>(socket);
     if (message?.kind === 'join') await this.attend(socket, message.protocol);
@@ -93,16 +114,10 @@ export class Door {
 
   /** Admits a joiner, and answers its pings until it leaves. */
   private async attend(socket: net.Socket, protocol: number): Promise<void> {
-    const text = await this.refusalOf(socket, protocol);
-    if (text !== null) return sendMessage(socket, { kind: 'refusal', text });
-    this.whenServing(socket, ({ server, worker }) => {
-      const limits = Object.fromEntries(
-        SIZE_SETTINGS.map((name) => [name, worker.settings.number(name)]),
-      ) as SizeLimits;
-      const { host, port, password } = server;
-      const settings = explicitSettings(this.loaded);
-      sendMessage(socket, { kind: 'welcome', token: this.token, settings, host, port, password, limits });
-    });
+    const proved = await this.askForProof(socket, protocol);
+    if (typeof proved === 'string') return sendMessage(socket, { kind: 'refusal', text: proved });
+    this.whenServing(socket, (served) => this.host.watch(this.admit(socket, proved, served)));
+    socket.on('drain', () => this.joiners.has(socket) && this.host.enter(() => this.sendWelcomes()));
     while ((await nextMessage<ToOwner>(socket))?.kind === 'ping' && !socket.writableNeedDrain) {
       sendMessage(socket, { kind: 'pong' });
       // A shutdown may have failed since the last ping.
@@ -110,7 +125,38 @@ export class Door {
     }
   }
 
-  private async refusalOf(socket: net.Socket, protocol: number): Promise<string | null> {
+  /** Applies the settings of a joiner, and welcomes or refuses it. */
+  private async admit(socket: net.Socket, proved: Proved, { worker, onSettings }: Served): Promise<void> {
+    // If the server is busy or stops, the joiner connects again, to this owner or to the next.
+    const verdict = await this.settings.adopt(proved.settings, proved.isRejoin, configSetOf(worker)).catch(() => null);
+    if (verdict === null) socket.destroy();
+    else if ('refusal' in verdict) sendMessage(socket, { kind: 'refusal', text: verdict.refusal });
+    else if (!socket.destroyed) {
+      for (const text of verdict.warnings) sendMessage(socket, { kind: 'warning', text });
+      this.joiners.set(socket, { startedMs: proved.startedMs, lastWelcome: null });
+    }
+    this.host.enter(() => {
+      onSettings?.();
+      this.sendWelcomes();
+    });
+  }
+
+  /** Sends a welcome to each joiner whose last one is out of date. A joiner that does not read is skipped. */
+  private sendWelcomes(): void {
+    const { server, worker } = this.served!;
+    const limits = Object.fromEntries(SIZE_SETTINGS.map((name) => [name, worker.settings.number(name)])) as SizeLimits;
+    const { host, port, password } = server;
+    const common = { token: this.token, settings: this.settings.inherited, host, port, password, limits };
+    const youngest = [...this.joiners.values()].sort((a, b) => a.startedMs - b.startedMs).at(-1);
+    for (const [socket, joiner] of this.joiners) {
+      const welcome: Welcome = { kind: 'welcome', ...common, isSuccessor: joiner === youngest };
+      if (socket.writableNeedDrain || isDeepStrictEqual(welcome, joiner.lastWelcome)) continue;
+      sendMessage(socket, (joiner.lastWelcome = welcome));
+    }
+  }
+
+  /** Returns the joiner's answer, or why the joiner is refused. */
+  private async askForProof(socket: net.Socket, protocol: number): Promise<Proved | string> {
     if (protocol !== PROTOCOL) return 'it is open with a version of skein-server that this one cannot join';
     // The rights of the socket do not tell of a read-only mount, or of the permission model of Node.js.
     const nonce = randomHex(16);
@@ -122,7 +168,7 @@ export class Door {
     if (!isProved || answer?.kind !== 'proved') return 'only a process that may write the directory can join its owner';
     if (answer.thread === THIS_THREAD)
       return 'another copy of skein-server has it open in this thread, and would never answer a synchronous call';
-    return settingsConflict(answer.settings, this.loaded);
+    return answer;
   }
 
   private whenServing(socket: net.Socket, run: (served: Served) => void): void {

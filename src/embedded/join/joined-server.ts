@@ -28,9 +28,25 @@ export async function joinOwner(
   options: ServerOptions,
 ): Promise<SkeinServer> {
   if (options.clock === 'fake-timers') throw onlyForFirst("The option clock: 'fake-timers'");
-  const server = new JoinedServer(place, settings, options);
-  await Promise.race([server.started.promise, server.closed.then(() => Promise.reject(serverClosed()))]);
-  return server;
+  return new JoinedServer(place, settings, options, THIS_THREAD).whenJoined();
+}
+
+/**
+ * Has the owner apply settings, as it does for a process that joins. The owner may be in this thread, because no
+ * synchronous call is made. Rejects as createServer does.
+ */
+export async function proposeSettings(
+  place: Place,
+  settings: ExplicitSettings,
+  { ownerTimeout }: ServerOptions,
+): Promise<void> {
+  const server = await new JoinedServer(place, settings, { port: false, ownerTimeout }, '').whenJoined();
+  await server.close();
+}
+
+/** Tells the program that one of its options is not in force. */
+export function warnOfOption(text: string): void {
+  process.emitWarning(text, { code: 'SKEIN_OPTION_NOT_APPLIED' });
 }
 
 function onlyForFirst(what: string, advice = ''): Error {
@@ -52,7 +68,7 @@ const SYSTEM_CLOCK: ServerClock = {
 
 /** A take-over changes nothing that a program can see of it, except the speed. */
 class JoinedServer implements SkeinServer {
-  readonly started = Promise.withResolvers<void>();
+  private readonly started = Promise.withResolvers<void>();
   readonly closed: Promise<void>;
   readonly replica = null;
   readonly clock = SYSTEM_CLOCK;
@@ -66,7 +82,7 @@ class JoinedServer implements SkeinServer {
   /** Why the link has ended, or null if it was closed. */
   private failure: unknown = skeinError('SKEIN_SERVER_FAILED', 'The thread of the link to the owner has ended');
 
-  constructor(place: Place, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions) {
+  constructor(place: Place, settings: ExplicitSettings, { log, port, ownerTimeout }: ServerOptions, thread: string) {
     const timeoutMs = ownerTimeout ?? DEFAULT_TIMEOUT_MS;
     const pulse = new Pulse(timeoutMs);
     const memory = { control: createControl(), slot: createSlot(0) };
@@ -78,7 +94,7 @@ class JoinedServer implements SkeinServer {
       ...wishes,
       place,
       settings,
-      thread: THIS_THREAD,
+      thread,
       lifeline,
       pulse: pulse.memory,
     };
@@ -105,8 +121,15 @@ class JoinedServer implements SkeinServer {
     );
   }
 
+  /** Resolves when the owner has admitted this process, or rejects with the reason why it has not. */
+  async whenJoined(): Promise<this> {
+    await Promise.race([this.started.promise, this.closed.then(() => Promise.reject(serverClosed()))]);
+    return this;
+  }
+
   private onMessage(message: FromLink, log: ServerOptions['log']): void {
     if (message.kind === 'log') log?.(message.line);
+    else if (message.kind === 'warning') warnOfOption(message.text);
     else if (message.kind === 'refused')
       process.emitWarning(`Calls fail until the new owner ends. ${message.text}`, { code: 'SKEIN_OWNER_TIMEOUT' });
     else if (message.kind === 'joined') {

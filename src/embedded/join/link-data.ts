@@ -30,6 +30,7 @@ export type FromLink =
   | { kind: 'owning'; program: ProgramAdmission }
   | { kind: 'log'; line: string }
   | { kind: 'refused'; text: string }
+  | { kind: 'warning'; text: string }
   | ({ kind: 'ended' } & SentError);
 
 export const TICK_MS = 500;

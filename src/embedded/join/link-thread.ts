@@ -35,6 +35,8 @@ import type { ExplicitSettings } from './shared-settings.ts';
 /** The pause between two attempts to join, and how many of them there are for each attempt at the lock. */
 const RETRY_MS = 20;
 const JOINS_PER_LOCK = 10;
+/** For this many attempts, about a second, only the successor competes for the lock. It may have ended, too. */
+const SUCCESSOR_HEAD_START = 50;
 /** The system may need a moment to close the other locks and the port of an owner that was killed. */
 const START_PAUSES_MS = [100, 1000];
 
@@ -56,6 +58,7 @@ export class LinkThread {
   private entrance: Entrance | null = null;
   private readonly waiting = new Set<(entrance: Entrance) => void>();
   private hasJoined = false;
+  private isSuccessor = false;
   private lock: FileLock | null = null;
   private server: Promise<EmbeddedServer> | null = null;
   private isLoading = false;
@@ -83,8 +86,9 @@ export class LinkThread {
       if (data.forwards) await this.openPort();
       // The program has just tried the lock.
       for (let attempt = 1; !this.isEnding; attempt++) {
-        if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
-        if (await this.stayWithOwner()) attempt = -1;
+        if (attempt < 0) this.pulse.recordSignOfLife();
+        else if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
+        if (await this.stayWithOwner()) attempt = this.isSuccessor ? -1 : -1 - SUCCESSOR_HEAD_START;
         else await pause(RETRY_MS);
       }
     } catch (error) {
@@ -170,10 +174,11 @@ export class LinkThread {
 
   /** Gives the proof, and listens to the owner. Resolves with its last word: a refusal, or null. */
   private async converse(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
-    const { place, thread, settings } = this.data;
+    const { place, thread } = this.data;
     const proof = proofPath(place, nonce);
     writeFileSync(proof, '');
-    sendMessage(socket, { kind: 'proved', thread, settings });
+    const startedMs = this.lock === null ? performance.timeOrigin : 0;
+    sendMessage(socket, { kind: 'proved', thread, settings: this.settings, isRejoin: this.hasJoined, startedMs });
     for (;;) {
       this.mayPing = true;
       const message = await nextMessage<FromOwner>(socket);
@@ -181,20 +186,22 @@ export class LinkThread {
       if (message === null) removeQuietly(systemFiles, proof);
       if (message === null || message.kind === 'refusal') return message;
       this.pulse.recordSignOfLife();
-      if (message.kind === 'welcome') this.onWelcome({ address, token: message.token }, message);
+      if (message.kind === 'welcome') this.onWelcome(this.entrance ?? { address, token: message.token }, message);
+      else if (message.kind === 'warning') this.tell({ kind: 'warning', text: `${place.dir}: ${message.text}` });
     }
   }
 
   private onWelcome(entrance: Entrance, welcome: Welcome): void {
     this.entrance = entrance;
-    this.settings = [...welcome.settings, ...this.data.settings];
+    this.settings = welcome.settings;
+    this.isSuccessor = welcome.isSuccessor;
     this.hasJoined = true;
     this.tell({ kind: 'joined', entrance, welcome, port: this.port });
     for (const run of this.waiting) run(entrance);
     this.waiting.clear();
   }
 
-  /** A script with other options may have won the lock between two owners. Those who were there before outlast it. */
+  /** A script without the access rules of the others may have won the lock between two owners. They outlast it. */
   private async onRefusal(text: string): Promise<void> {
     if (!this.hasJoined) throw skeinError('SKEIN_START_FAILED', text);
     if (text !== this.lastRefusal) this.tell({ kind: 'refused', text });

@@ -3,6 +3,7 @@
  * in one thread share one server, because an owner in the caller's own thread could not answer a synchronous call.
  */
 import type { Duplex } from 'node:stream';
+import type { SettingValue } from '../../config/settings-codec.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { fromByteString } from '../../config/settings-words.ts';
 import { SKEIN_VERSION } from '../../config/version.ts';
@@ -12,13 +13,14 @@ import type { Db } from '../db/db-api.ts';
 import { skeinError } from '../errors.ts';
 import type { ServerClock, ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from '../program-api.ts';
 import { lockOwnership, type Place } from './door-path.ts';
-import { joinOwner } from './joined-server.ts';
-import { explicitSettings, otherOptions, settingsConflict } from './shared-settings.ts';
+import { joinOwner, proposeSettings, warnOfOption } from './joined-server.ts';
+import { explicitSettings } from './shared-settings.ts';
 
 /** A server of this thread, and how many have it open. */
 interface Opened {
   readonly options: ServerOptions;
-  readonly loaded: LoadedSettings;
+  /** The settings that the openers of this thread have named. */
+  readonly settings: Map<string, SettingValue>;
   /** It is null if the server has joined another. */
   readonly lock: FileLock | null;
   readonly server: Promise<SkeinServer>;
@@ -47,37 +49,42 @@ export async function openDirectory(
   const all = ((globalThis as { [OPENED]?: Map<string, Opened> })[OPENED] ??= new Map());
   const key = `${fileIdentity(place.dir)}/${place.name}`;
   while (all.get(key)?.users === 0) await all.get(key)!.ended;
+  const settings = explicitSettings(loaded);
   let opened = all.get(key);
   if (opened === undefined) {
     const lock = lockOwnership(place);
-    const server = lock === null ? joinOwner(place, explicitSettings(loaded), options) : startOwner();
+    const server = lock === null ? joinOwner(place, settings, options) : startOwner();
     const release = (): void => {
       if (all.get(key)?.server === server) all.delete(key);
       lock?.release();
     };
     const ended = server.then(({ closed }) => closed).then(release, release);
-    all.set(key, (opened = { options, loaded, lock, server, ended, users: 0 }));
-  } else {
-    const conflict = conflictWith(opened, loaded, options);
-    if (conflict !== null) throw skeinError('SKEIN_START_FAILED', `${place.dir} cannot be opened: ${conflict}`);
-  }
+    all.set(key, (opened = { options, settings: new Map(settings), lock, server, ended, users: 0 }));
+  } else checkLaterOpener(place, opened, options);
   opened.users++;
+  let server: OpenServer | undefined;
   try {
-    return new OpenServer(await opened.server, opened);
+    server = new OpenServer(await opened.server, opened);
+    if (settings.some(([name, value]) => opened.settings.get(name) !== value))
+      await proposeSettings(place, settings, options);
+    for (const [name, value] of settings) opened.settings.set(name, value);
+    return server;
   } catch (error) {
-    await opened.ended;
+    await (server?.close() ?? opened.ended);
     throw error;
   }
 }
 
-function conflictWith(first: Opened, loaded: LoadedSettings, options: ServerOptions): string | null {
-  if (first.lock?.isLost() === true) return 'its files were removed, but this thread still has it open';
-  const others = [
-    options.ownThread === true && first.options.ownThread !== true ? 'ownThread' : '',
-    options.clock === 'fake-timers' && first.options.clock !== 'fake-timers' ? 'clock' : '',
-    options.port !== false && first.options.port === false ? 'port' : '',
-  ].filter((name) => name !== '');
-  return others.length > 0 ? otherOptions(others) : settingsConflict(explicitSettings(loaded), first.loaded);
+/** Checks the options that are not settings, which only the first opener of a thread can choose. */
+function checkLaterOpener({ dir }: Place, first: Opened, options: ServerOptions): void {
+  const refusal = (text: string): Error => skeinError('SKEIN_START_FAILED', `${dir} cannot be opened: ${text}`);
+  if (first.lock?.isLost() === true) throw refusal('its files were removed, but this thread still has it open');
+  if (options.clock === 'fake-timers' && first.options.clock !== 'fake-timers')
+    throw refusal("this thread has it open without the option clock: 'fake-timers'");
+  if (options.ownThread === true && first.options.ownThread !== true)
+    warnOfOption(`${dir}: this thread has it open without ownThread, and the server stays in this thread`);
+  if (options.port !== false && !options.port && first.options.port === false)
+    warnOfOption(`${dir}: this thread has it open with port: false, and the server gets no free port`);
 }
 
 /** What one opener has of its thread's server. The server ends when the last of them closes. */

@@ -212,9 +212,9 @@ describe('a take-over', () => {
     expect(found.map(({ size }) => size)).toEqual([2000, 2000]);
   });
 
-  test.runIf(IS_UNIX)('by a newcomer with other settings ends nobody', async () => {
+  test.runIf(IS_UNIX)('by a newcomer without the access rules ends nobody', async () => {
     const dir = newDirectory();
-    const options = { dir, maxmemory: '1gb', ...PATIENT };
+    const options = { dir, user: 'reader on nopass +get ~*', ...PATIENT };
     const owner = await Opener.open(options);
     const worker = await Opener.open(options);
     worker.child.kill('SIGSTOP');
@@ -223,7 +223,7 @@ describe('a take-over', () => {
     script.db.set('k', 'v');
     const warning = worker.run("require('node:events').once(process, 'warning').then(([{ message }]) => message)");
     worker.child.kill('SIGCONT');
-    expect(await warning).toContain('another value of maxmemory');
+    expect(await warning).toContain('another value of user');
     await script.close();
     expect(await worker.run("db.get('k')")).toBe('v');
   });
@@ -231,10 +231,6 @@ describe('a take-over', () => {
   test('keeps the settings and the port that the owner has named', async () => {
     const port = await freePort();
     const { dir, owner, db } = await pair({ port, maxmemory: '100mb', requirepass: 'secret' });
-    await expect(open({ dir: join(dir, '.'), maxmemory: '1gb' })).rejects.toThrow('another value of maxmemory');
-    await expect(Opener.open({ dir, ...PATIENT, appendfsync: 'always' })).rejects.toThrow(
-      'another value of appendfsync',
-    );
     const third = await Opener.open({ dir, ...PATIENT, port, maxmemory: 100 * 2 ** 20 });
     expect(await third.run('server.url')).toBe(`redis://:secret@127.0.0.1:${port}`);
     await third.kill();

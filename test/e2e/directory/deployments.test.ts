@@ -1,0 +1,204 @@
+/** What a deployment does to a directory: processes with changed settings, rolling reloads, and scripts of root. */
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { chownSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import net, { type AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
+import { builtLibrary } from '../../support/built-library.ts';
+import { freePort } from '../../support/free-port.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+import { Opener } from './opener.ts';
+import { newDirectory } from './surroundings.ts';
+
+const { createServer } = await builtLibrary();
+/** A busy machine must not look like a blocked owner. */
+const PATIENT = { ownerTimeout: 120_000 };
+
+async function open(options: ServerOptions): Promise<SkeinServer> {
+  const server = await createServer({ ...PATIENT, ...options });
+  onTestFinished(() => server.close());
+  return server;
+}
+
+const spawn = (options: ServerOptions): Promise<Opener> => Opener.open({ ...PATIENT, ...options });
+/** CONFIG is not repeated after a take-over, so a test first waits for the next owner with a read. */
+const config = ({ db }: SkeinServer, ...names: string[]) => db.async.call('CONFIG', 'GET', ...names);
+const ownerSeenBy = async (one: Opener): Promise<number> =>
+  Number(/process_id:(\d+)/.exec(String(await one.run("db.call('INFO', 'server')")))![1]);
+
+/** Collects the warnings about options until the end of the test. */
+function collectWarnings(): string[] {
+  const texts: string[] = [];
+  const collect = ({ code, message }: NodeJS.ErrnoException) =>
+    code === 'SKEIN_OPTION_NOT_APPLIED' && texts.push(message);
+  process.on('warning', collect);
+  onTestFinished(() => void process.off('warning', collect));
+  return texts;
+}
+
+describe('the settings of a newcomer', () => {
+  test('apply, and outlast a take-over by a process that has the old ones', async () => {
+    const [dir, warnings] = [newDirectory(), collectWarnings()];
+    const old = { dir, maxmemory: '100mb', hz: 20 };
+    const owner = await spawn(old);
+    const server = await open(old);
+    const changed = {
+      maxmemory: '1gb',
+      'maxmemory-policy': 'allkeys-lru',
+      'notify-keyspace-events': 'Ex',
+      'durability-rule': ['pay:* always', 'cache:* none'],
+    } as const;
+    const newcomer = await spawn({ dir, ...changed, shards: 4, databases: 32 });
+    const names = [...Object.keys(changed), 'hz', 'databases'];
+    const applied = await config(server, ...names);
+    const cold = await config(await open({ dir: newDirectory(), ...changed, hz: 20 }), ...names);
+    expect(applied).toEqual(cold);
+    await newcomer.kill();
+    await owner.kill();
+    await server.db.async.get('k');
+    expect(await config(server, ...names)).toEqual(cold);
+    expect(warnings).toEqual([]);
+  });
+
+  test('give a warning each if they cannot apply, and the others apply', async () => {
+    const [dir, warnings] = [newDirectory(), collectWarnings()];
+    const taken = net.createServer().listen(0, '127.0.0.1');
+    await once(taken, 'listening');
+    onTestFinished(() => void taken.close());
+    const owner = await spawn({ dir });
+    const server = await open({ dir, shards: 4, port: (taken.address() as AddressInfo).port, maxmemory: 2 ** 30 });
+    await waitUntil('the warnings', () => warnings.length === 2);
+    expect(warnings).toEqual([expect.stringContaining('shards cannot change'), expect.stringContaining('of port')]);
+    // A start with the shards or the port of this process would fail.
+    await owner.kill();
+    await server.db.async.get('k');
+    expect(await config(server, 'maxmemory')).toEqual({ maxmemory: String(2 ** 30) });
+  });
+
+  test.each<ServerOptions>([
+    { user: 'default off' },
+    { 'rename-command': 'FLUSHALL wipe' },
+    { appendfilename: 'other.aof' },
+    { bind: '192.0.2.1' },
+  ])('are refused as a whole if %j cannot apply', async (options) => {
+    const dir = newDirectory();
+    const server = await open({ dir });
+    const before = await config(server, '*');
+    await expect(open({ dir, ...options, requirepass: 'secret', maxmemory: '1gb' })).rejects.toMatchObject({
+      code: 'SKEIN_START_FAILED',
+      message: expect.stringMatching(`^(?!.*secret).*another value of ${Object.keys(options)}`),
+    });
+    expect(await config(server, '*')).toEqual(before);
+  });
+
+  test('change the password and the port in the URL of each process', async () => {
+    const [dir, port] = [newDirectory(), await freePort()];
+    const file = join(newDirectory(), 'password');
+    writeFileSync(file, 'new\n');
+    const owner = await spawn({ dir, requirepass: 'old', ownThread: true });
+    const server = await open({ dir, requirepass: 'old' });
+    const newcomer = await spawn({ dir, port, 'requirepass-file': file });
+    const url = `redis://:new@127.0.0.1:${port}`;
+    expect(await newcomer.run('server.url')).toBe(url);
+    await waitUntil('the URLs', async () => (await owner.run('server.url')) === url && server.url.includes(':new@'));
+    for (const client of [new Redis(url), new Redis(server.url)]) {
+      expect(await client.ping()).toBe('PONG');
+      client.disconnect();
+    }
+  });
+
+  test('apply if the newcomer is in the same thread, as after a hot reload', async () => {
+    const dir = newDirectory();
+    const first = await open({ dir, maxmemory: 2 ** 29 });
+    await open({ dir, maxmemory: 2 ** 30 });
+    expect(await config(first, 'maxmemory')).toEqual({ maxmemory: String(2 ** 30) });
+  });
+
+  test.runIf(process.platform !== 'win32')('are completed by those who rejoin, if it is the owner', async () => {
+    const dir = newDirectory();
+    const options = { dir, maxmemory: 2 ** 30, hz: 20 };
+    const owner = await spawn(options);
+    const worker = await spawn(options);
+    worker.child.kill('SIGSTOP');
+    await owner.kill();
+    const newcomer = await open({ dir, hz: 30 });
+    worker.child.kill('SIGCONT');
+    await worker.run("db.set('k', 'v')");
+    expect(await config(newcomer, 'maxmemory', 'hz')).toEqual({ maxmemory: String(2 ** 30), hz: '30' });
+  });
+});
+
+describe('the next owner', () => {
+  test('is the youngest process, so a rolling reload loads the data once', async () => {
+    const dir = newDirectory();
+    const workers = [await spawn({ dir }), await spawn({ dir }), await spawn({ dir }), await spawn({ dir })];
+    const first = await spawn({ dir });
+    const owners: number[] = [];
+    for (const worker of workers) {
+      await worker.run('server.close()');
+      owners.push(await ownerSeenBy(first));
+    }
+    expect(owners).toEqual(workers.map(() => first.child.pid));
+  });
+
+  test.runIf(process.platform !== 'win32')('is another one if the youngest does not act', async () => {
+    const dir = newDirectory();
+    const [owner, older, youngest] = [await spawn({ dir }), await spawn({ dir }), await spawn({ dir })];
+    youngest.child.kill('SIGSTOP');
+    await owner.kill();
+    expect(await ownerSeenBy(older)).toBe(older.child.pid);
+  });
+});
+
+describe.runIf(process.getuid?.() === 0)('the files that root creates', () => {
+  const APPLICATION = 65534;
+
+  /** Returns the distinct kinds, owners, groups and modes in the data set. */
+  function rightsIn(dir: string): string[] {
+    const home = join(dir, 'appendonlydir');
+    const all = ['', ...readdirSync(home, { recursive: true, encoding: 'utf8' })].map((one) =>
+      statSync(join(home, one)),
+    );
+    const text = all.map(
+      (one) => `${one.isFile() ? 'file' : 'dir'} ${one.uid}:${one.gid} ${(one.mode & 0o7777).toString(8)}`,
+    );
+    return [...new Set(text)].sort();
+  }
+
+  test.each([
+    ['a rewrite', [['BGREWRITEAOF']]],
+    ['a new data set', ['no', 'yes'].map((value) => ['CONFIG', 'SET', 'appendonly', value])],
+  ])('in %s get the owner, group and mode of the data set', async (_, commands) => {
+    const dir = newDirectory();
+    await (await open({ dir, shards: 2 })).close();
+    execFileSync('chown', ['-R', `${APPLICATION}:4242`, join(dir, 'appendonlydir')]);
+    execFileSync('chmod', ['-R', 'u=rwX,g=rwX,o=', join(dir, 'appendonlydir')]);
+    const { db } = await open({ dir, shards: 2, appendfsync: 'always' });
+    await db.async.mset({ a: 1, b: 2 });
+    for (const words of commands) await db.async.call(words);
+    const isDone = /aof_enabled:1.*aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0/s;
+    await waitUntil('the rewrite', () => isDone.test(String(db.call('INFO', 'persistence'))));
+    expect(readdirSync(join(dir, 'appendonlydir/shard-0')).join()).toContain('.base.');
+    expect(rightsIn(dir)).toEqual([`dir ${APPLICATION}:4242 770`, `file ${APPLICATION}:4242 660`]);
+  });
+
+  test('in the first data set belong to the owner of the directory', async () => {
+    const dir = newDirectory();
+    chownSync(dir, APPLICATION, 4242);
+    await (await open({ dir })).close();
+    const directoryMode = (0o777 & ~process.umask()).toString(8);
+    expect(rightsIn(dir)).toEqual([`dir ${APPLICATION}:4242 ${directoryMode}`, `file ${APPLICATION}:4242 600`]);
+  });
+});
+
+test('each directory that Skein creates has a .gitignore, and no other gets one', async () => {
+  const project = newDirectory();
+  for (const dir of [project, join(project, 'var/data')]) await (await open({ dir })).close();
+  const paths = readdirSync(project, { recursive: true, encoding: 'utf8' }).filter((one) => one.endsWith('.gitignore'));
+  const expected = ['appendonlydir', 'var/data', 'var/data/appendonlydir'].map((one) => join(one, '.gitignore'));
+  expect(paths.sort()).toEqual(expected);
+  for (const path of paths) expect(readFileSync(join(project, path), 'utf8')).toBe('*\n');
+});
