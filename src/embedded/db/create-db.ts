@@ -8,12 +8,13 @@ import { isAnsweredLater, mayWrite } from './command-forms.ts';
 import type { CommandRunner } from './command-runner.ts';
 import type { Db } from './db-api.ts';
 import { methodCall, wordsCall } from './method-call.ts';
-import { QueuedCommands } from './multi.ts';
+import { checkWatchArguments, MULTI_USAGE, QueuedCommands } from './multi.ts';
 import { releaseRequest, takeRequest } from './request.ts';
 import { type Scan, Scans } from './scans.ts';
 import type { Signature } from './signature.ts';
 import { runTransaction } from './transactions/transaction.ts';
 import { addMethods } from './typed-methods.ts';
+import { refuseSurplus } from './usage/argument-errors.ts';
 import { addressed, callNow, describe, ownRequest, runNow, selected, syncRunner, type View } from './view.ts';
 
 /**
@@ -78,8 +79,8 @@ class SyncDb extends Scans<Generator<unknown>> {
     return (this.#async ??= new PromiseDb(this.#view, undefined));
   }
 
-  select(db: number): SyncDb {
-    return new SyncDb(selected(this.#view, db));
+  select(db: number, ...surplus: unknown[]): SyncDb {
+    return new SyncDb(selected(this.#view, db, surplus));
   }
 
   call(...words: unknown[]): unknown {
@@ -101,14 +102,16 @@ class SyncDb extends Scans<Generator<unknown>> {
     return outcome.value;
   }
 
-  multi(): QueuedCommands {
+  multi(...surplus: unknown[]): QueuedCommands {
+    refuseSurplus(surplus, 'multi', MULTI_USAGE);
     // Any EXEC would end the watch.
     return this.#multi(() => !this.#view.scope.isWatching);
   }
 
-  watch(keys: unknown, body: (multi: QueuedCommands) => unknown): unknown {
+  watch(keys: unknown, body: (multi: QueuedCommands) => unknown, ...surplus: unknown[]): unknown {
     const view = this.#view;
     try {
+      checkWatchArguments(body, surplus);
       if (view.scope.isWatching) throw skeinError('SKEIN_INVALID_STATE', 'Calls of watch() cannot be nested');
       runNow(view, ownRequest(view, 'WATCH', keys));
     } catch (error) {
@@ -144,9 +147,10 @@ class SyncDb extends Scans<Generator<unknown>> {
 }
 
 /** Returns true if the required parameters are the words of the command as they are, and it never has to wait. */
-function hasPlainCalls({ command, parts, parameters, results }: Signature): boolean {
+function hasPlainCalls({ command, parts, parameters, options, results }: Signature): boolean {
   return (
     parts.slice(1).every(({ kind }) => kind === 'parameter' || kind === 'option') &&
+    options.values().every(({ argument }) => argument.defaultValue === undefined) &&
     parameters.every(({ argument }) => argument.encoding === undefined && !(argument.arguments && argument.multiple)) &&
     !results.at(-1)!.isBinary &&
     (command.flagBits & FLAG.blocking) === 0 &&
