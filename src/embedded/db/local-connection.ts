@@ -1,5 +1,6 @@
 /** A connection of `db.async` on the thread of the server. */
 import { EventEmitter } from 'node:events';
+import { COMMANDS } from '../../features/list.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { asBuffer, type ToClient, type ToServer } from '../adapters/pipe-messages.ts';
 import { PipeSocket } from '../adapters/pipe-socket.ts';
@@ -9,7 +10,8 @@ import { makeOwnClient } from './own-client.ts';
 
 /** The client's end of a PipeSocket. Unlike a Duplex, it can make progress without the event loop. */
 class LocalStream extends EventEmitter implements ByteStream {
-  readonly socket: PipeSocket;
+  /** It is null after the close, because the program may keep its `db` for longer than the server lives. */
+  socket: PipeSocket | null;
   private readonly send: (message: ToServer) => void;
   private readonly received: ToClient[] = [];
 
@@ -20,7 +22,7 @@ class LocalStream extends EventEmitter implements ByteStream {
       send: (message) => void (this.received.push(message) === 1 && Promise.resolve().then(this.deliver)),
     });
     if (this.socket.connection !== null) makeOwnClient(this.socket.connection.session);
-    this.send = worker.host.guard((message: ToServer) => this.socket.receive(message), undefined);
+    this.send = worker.host.guard((message: ToServer) => this.socket?.receive(message), undefined);
   }
 
   write(bytes: Buffer): void {
@@ -33,7 +35,10 @@ class LocalStream extends EventEmitter implements ByteStream {
 
   readonly deliver = (): void => {
     for (const message of this.received.splice(0)) {
-      if (message.kind === 'close') this.emit('close');
+      if (message.kind === 'close') {
+        this.socket = null;
+        this.emit('close');
+      }
       if (message.kind !== 'bytes') continue;
       this.send({ kind: 'credit', bytes: message.bytes.length });
       this.emit('data', asBuffer(message.bytes));
@@ -44,35 +49,33 @@ class LocalStream extends EventEmitter implements ByteStream {
 /** A DbConnection whose requests a synchronous call can complete, so that the call does not overtake them. */
 export class LocalConnection extends DbConnection {
   private readonly local: LocalStream;
-  private readonly worker: WorkerThread;
 
   constructor(worker: WorkerThread, db: number, closedError: () => Error) {
     const local = new LocalStream(worker);
     super(local, db, closedError);
     this.local = local;
-    this.worker = worker;
   }
 
   /** True if a command of this connection is parked: by a pause, a latch, or until another thread answers. */
   get isParked(): boolean {
-    return this.local.socket.connection?.session.parked === true;
+    return this.local.socket?.connection?.session.parked === true;
   }
 
   /** True if a command has begun whose reply needs the event loop, such as SAVE. */
   get awaitsEventLoop(): boolean {
     if (!this.isParked) return false;
-    const { spliced, lastCommand } = this.local.socket.connection!.session;
-    return spliced !== null || (lastCommand >= 0 && isAnsweredLater(this.worker.commands.byId[lastCommand]));
+    const { spliced, lastCommand } = this.local.socket!.connection!.session;
+    return spliced !== null || (lastCommand >= 0 && isAnsweredLater(COMMANDS.byId[lastCommand]));
   }
 
   /** True if all requests have run. Their replies may still wait for an fsync, which later calls need not do. */
   get hasRunAll(): boolean {
-    return this.unsent === null && !this.local.socket.hasInput && (!this.isParked || this.awaitsEventLoop);
+    return this.unsent === null && this.local.socket?.hasInput !== true && (!this.isParked || this.awaitsEventLoop);
   }
 
   /** Runs buffered requests, and delivers the replies that the server has sent. */
   poll(): void {
-    this.local.socket.runInput();
+    this.local.socket?.runInput();
     this.local.deliver();
   }
 }

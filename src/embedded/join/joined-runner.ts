@@ -1,15 +1,22 @@
 /** The CommandRunner of a process that has joined the owner of its directory. */
-import type { AttachedRunner } from '../attach/attached-runner.ts';
-import type { ServerLink } from '../attach/server-link.ts';
+import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import { AttachedRunner } from '../attach/attached-runner.ts';
+import type { Admission, ProgramAdmission } from '../attach/link-memory.ts';
+import { SharedClock } from '../shared-clock.ts';
+import { addOnMethod } from '../thread-server.ts';
+import { ServerLink } from '../attach/server-link.ts';
 import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, type SizeLimits, SMALL_BYTES } from '../db/request-size.ts';
 import { checkStack } from '../db/stack-check.ts';
-import { serverClosed } from '../errors.ts';
+import { serverClosed, skeinError } from '../errors.ts';
 import { JoinedTransactions } from './joined-transactions.ts';
 import type { Pulse } from './link-data.ts';
 import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts';
+
+/** Each attempt waits for an owner, so this many fail only if owners keep ending or closing the connection. */
+const MAX_BEGIN_ATTEMPTS = 30;
 
 /** Sends all requests through the link thread. After the link's end it throws SKEIN_SERVER_CLOSED. */
 export class JoinedRunner implements CommandRunner {
@@ -20,11 +27,14 @@ export class JoinedRunner implements CommandRunner {
   private ownerId = '';
   private own: AttachedRunner | null = null;
   private readonly link: ServerLink;
+  private readonly lifeline: MessagePort;
   private readonly connection: OwnerConnection;
   private readonly pool: ConnectionPool<OwnerConnection>;
   private readonly transactions: JoinedTransactions;
 
-  constructor(link: ServerLink, pulse: Pulse) {
+  constructor(memory: Pick<Admission, 'control' | 'slot'>, lifeline: MessagePort, pulse: Pulse) {
+    const link = new ServerLink(memory, lifeline);
+    this.lifeline = lifeline.on('message', (program: ProgramAdmission) => this.useOwnServer(program));
     const onGreeting = (id: string): void => {
       if (id !== this.ownerId) this.epoch++;
       this.ownerId = id;
@@ -44,11 +54,13 @@ export class JoinedRunner implements CommandRunner {
   }
 
   /**
-   * Lets synchronous calls work as with `ownThread`, after the link thread has taken over. Only the event loop calls
-   * this, so no WATCH is cut off from its transaction.
+   * Lets synchronous calls work as with `ownThread`, after the link thread has taken over. Only the event loop and
+   * `transaction` call this, so no WATCH is cut off from its EXEC.
    */
-  useOwnServer(runner: AttachedRunner): void {
-    this.own = runner;
+  private useOwnServer({ admission, lifeline }: ProgramAdmission): void {
+    if (this.link.isClosed) return;
+    addOnMethod(lifeline);
+    this.own = new AttachedRunner(admission, lifeline, new SharedClock(admission.time));
     this.epoch++;
   }
 
@@ -61,8 +73,13 @@ export class JoinedRunner implements CommandRunner {
   transaction(timeoutMs: number, body: RunBody): void {
     this.check();
     this.awaitAsyncCalls();
-    if (this.own === null) this.transactions.run(timeoutMs, body);
-    else this.own.transaction(timeoutMs, body);
+    for (let attempt = 0; attempt < MAX_BEGIN_ATTEMPTS; attempt++) {
+      const takeOver = receiveMessageOnPort(this.lifeline);
+      if (takeOver !== undefined) this.useOwnServer(takeOver.message);
+      if (this.own !== null) return this.own.transaction(timeoutMs, body);
+      if (this.transactions.run(timeoutMs, body)) return;
+    }
+    throw skeinError('SKEIN_CONNECTION_CLOSED', 'The transaction has not begun: no connection to the owner stays open');
   }
 
   /** Blocks until the earlier calls of `db.async` have their replies, so that a synchronous call cannot overtake them. */

@@ -3,17 +3,14 @@ import type { Duplex } from 'node:stream';
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
 import { realNow } from '../../env/real-time.ts';
-import { AttachedRunner } from '../attach/attached-runner.ts';
 import { createControl, createSlot } from '../attach/link-memory.ts';
-import { ServerLink } from '../attach/server-link.ts';
 import { AsyncCalls } from '../db/async-calls.ts';
 import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
 import { receivedError, serverClosed, skeinError } from '../errors.ts';
 import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
 import { urlOf } from '../server-address.ts';
-import { SharedClock } from '../shared-clock.ts';
-import { addOnMethod, STACK_MB } from '../thread-server.ts';
+import { STACK_MB } from '../thread-server.ts';
 import { enter, THIS_THREAD } from './door-messages.ts';
 import type { Place } from './door-path.ts';
 import { JoinedRunner } from './joined-runner.ts';
@@ -107,7 +104,7 @@ class JoinedServer implements SkeinServer {
       trackUnmanagedFds: false,
       resourceLimits: { stackSizeMb: STACK_MB },
     });
-    this.runner = new JoinedRunner(new ServerLink(memory, port1), pulse);
+    this.runner = new JoinedRunner(memory, port1, pulse);
     this.thread.on('message', (message: FromLink) => this.onMessage(message, log));
     this.thread.on('error', (cause) => {
       this.failure = skeinError('SKEIN_SERVER_FAILED', `The link to the owner has failed: ${cause}`, { cause });
@@ -138,10 +135,6 @@ class JoinedServer implements SkeinServer {
       this.joined = message;
       this.runner.limits = message.welcome.limits;
       this.started.resolve();
-    } else if (message.kind === 'owning') {
-      const { admission, lifeline } = message.program;
-      addOnMethod(lifeline);
-      this.runner.useOwnServer(new AttachedRunner(admission, lifeline, new SharedClock(admission.time)));
     } else {
       this.failure = receivedError(message);
       void this.thread.terminate();

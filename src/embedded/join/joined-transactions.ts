@@ -9,12 +9,8 @@ import { TransactionClient, type TransactionClientDeps } from '../attach/transac
 import type { RunBody } from '../db/command-runner.ts';
 import { Request } from '../db/request.ts';
 import { transactionAborted } from '../db/transactions/transaction.ts';
-import { skeinError } from '../errors.ts';
 import { newOnceSession, unknownOutcome } from './deliveries.ts';
 import type { OwnerConnection } from './owner-connection.ts';
-
-/** Each attempt waits for an owner, so this many fail only if owners keep ending or closing the connection. */
-const MAX_BEGIN_ATTEMPTS = 30;
 
 /** Runs the transactions of one process. `connection` carries the requests outside of transactions. */
 export class JoinedTransactions {
@@ -27,40 +23,33 @@ export class JoinedTransactions {
     this.connection = connection;
   }
 
-  /** See CommandRunner.transaction. */
-  run(timeoutMs: number, body: RunBody): void {
-    const isRecorded = this.beginRecorded(timeoutMs);
-    if (!isRecorded) this.begin(timeoutMs, []);
-    if (this.client.run(body)) return;
-    if (!isRecorded) throw unknownOutcome('The transaction may have committed');
-    if (!this.hasCommitted())
-      throw transactionAborted('the owner of the directory has ended. It is safe to run the transaction again');
-  }
-
-  /**
-   * Begins under CLIENT ONCE. Returns false, with nothing begun, if the owner cannot store the record: at maxmemory or
-   * after a disk error. A transaction must then still be able to read and to delete.
-   */
-  private beginRecorded(timeoutMs: number): boolean {
-    const { session } = this;
+  /** Works like CommandRunner.transaction. Returns false, without calling `body`, if the owner has not answered BEGIN. */
+  run(timeoutMs: number, body: RunBody): boolean {
+    let isRecorded = true;
     try {
-      try {
-        this.begin(timeoutMs, [session.name, ++session.number]);
-      } catch (error) {
-        if (!isNativeError(error) || error.message !== NO_SESSION) throw error;
-        this.runEmpty(1);
-        this.begin(timeoutMs, [session.name, ++session.number]);
-      }
-      return true;
+      if (!this.beginRecorded(timeoutMs)) return false;
     } catch (error) {
       if (String(Object(error).code).startsWith('SKEIN_')) throw error;
-      return false;
+      // The owner cannot store a record at maxmemory or after a disk error, but reads and deletions must still work.
+      isRecorded = false;
+      if (!this.client.begin(timeoutMs)) return false;
     }
+    if (this.client.run(body)) return true;
+    if (!isRecorded) throw unknownOutcome('The transaction may have committed');
+    if (this.hasCommitted()) return true;
+    throw transactionAborted('the owner of the directory has ended. It is safe to run the transaction again');
   }
 
-  private begin(timeoutMs: number, once: [string, number] | []): void {
-    for (let attempt = 0; attempt < MAX_BEGIN_ATTEMPTS; attempt++) if (this.client.begin(timeoutMs, once)) return;
-    throw skeinError('SKEIN_CONNECTION_CLOSED', 'The transaction has not begun: no connection to the owner stays open');
+  /** Works like TransactionClient.begin under CLIENT ONCE, and begins the session if it has no record. */
+  private beginRecorded(timeoutMs: number): boolean {
+    const { client, session } = this;
+    try {
+      return client.begin(timeoutMs, [session.name, ++session.number]);
+    } catch (error) {
+      if (!isNativeError(error) || error.message !== NO_SESSION) throw error;
+    }
+    this.runEmpty(1);
+    return client.begin(timeoutMs, [session.name, ++session.number]);
   }
 
   /** Asks the next owner for the outcome of the last commit. The question also prevents a later use of its number. */

@@ -1,6 +1,6 @@
 /** What a joined program and its link thread share, and what they send each other. */
 import type { MessagePort } from 'node:worker_threads';
-import type { ProgramAdmission, SlotMemory } from '../attach/link-memory.ts';
+import type { SlotMemory } from '../attach/link-memory.ts';
 import { type CodedError, type SentError, skeinError } from '../errors.ts';
 import type { Entrance, Welcome } from './door-messages.ts';
 import type { Place } from './door-path.ts';
@@ -18,6 +18,7 @@ export interface LinkData {
   /** The words of CONTROL and the rings, as an attached thread has them with its server. */
   readonly control: SharedArrayBuffer;
   readonly slot: SlotMemory;
+  /** After a take-over it carries the ProgramAdmission, which the program can receive without its event loop. */
   readonly lifeline: MessagePort;
   /** See Pulse. */
   readonly pulse: SharedArrayBuffer;
@@ -27,7 +28,6 @@ export interface LinkData {
 /** `port` is the port that forwards, or 0. The only message in the other direction asks the thread to close. */
 export type FromLink =
   | { kind: 'joined'; entrance: Entrance; welcome: Welcome; port: number }
-  | { kind: 'owning'; program: ProgramAdmission }
   | { kind: 'log'; line: string }
   | { kind: 'refused'; text: string }
   | { kind: 'warning'; text: string }

@@ -126,7 +126,7 @@ export class LinkThread {
   }
 
   private tell(message: FromLink): void {
-    this.program.postMessage(message, message.kind === 'owning' ? [message.program.lifeline] : []);
+    this.program.postMessage(message);
   }
 
   // ---- finding the owner
@@ -142,7 +142,8 @@ export class LinkThread {
       () => this.end(null),
       (error: unknown) => this.end(error),
     );
-    this.tell({ kind: 'owning', program: server.attachedThreads.admitProgram() });
+    const program = server.attachedThreads.admitProgram();
+    this.data.lifeline.postMessage(program, [program.lifeline]);
   }
 
   private async startServer(): Promise<EmbeddedServer> {
@@ -260,6 +261,9 @@ export class LinkThread {
   /** Asks the owner to start its gateway, and relays the channel there. */
   private async joinGateway(channel: Channel, entrance: Entrance, begin: Buffer): Promise<void> {
     const { channels } = this;
+    // This thread cannot relay a transaction for which its own server blocks it. The program retries as an attached
+    // thread.
+    if (this.lock !== null) return channels.close(channel);
     const request = enter(entrance, 'transactions').on('error', () => {});
     const answer = await nextMessage<FromOwner>(request);
     request.destroy();
