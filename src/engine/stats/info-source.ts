@@ -30,6 +30,9 @@ export interface InfoSpace {
   /** The number of databases that exist, hidden ones included. */
   readonly rootCount: number;
   count(db: number): number;
+  /** The numbers of keys and of keys with an expiry time, without internal keys (own-keys.ts). */
+  visibleCount(db: number): number;
+  visibleExpiries(db: number): number;
   /** The number of keys with an expiry time, and the bytes of their heap. */
   readonly expiries: { count(db: number): number; bytes(db: number): number };
   /** The number of hashes that have fields with an expiry time. */
