@@ -47,7 +47,7 @@ export class MockServer {
   prepare(db: number, commands: readonly Words[], onError: (error: unknown) => void): void {
     const run = (server: SkeinServer): void => {
       try {
-        for (const words of commands) server.db.select(db).call(words);
+        for (const words of commands) server.db.withDatabase(db).call(words);
       } catch (error) {
         onError(error);
       }

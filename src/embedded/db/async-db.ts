@@ -12,7 +12,7 @@ import { addMethods } from './typed-methods.ts';
 import { refuseSurplus } from './usage/argument-errors.ts';
 import { describe, ownRequest, requestOf, selected, type View } from './view.ts';
 
-/** The class behind AsyncDb. `buffers`, `select` and `withSignal` return new objects that share the runner. */
+/** The class behind AsyncDb. `buffers`, `withDatabase` and `withSignal` return new objects that share the runner. */
 export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
   readonly #view: View;
   readonly #signal: AbortSignal | undefined;
@@ -41,7 +41,7 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
     return new PromiseDb({ ...this.#view, wantsBuffers: true }, this.#signal);
   }
 
-  select(db: number, ...surplus: unknown[]): PromiseDb {
+  withDatabase(db: number, ...surplus: unknown[]): PromiseDb {
     return new PromiseDb(selected(this.#view, db, surplus), this.#signal);
   }
 

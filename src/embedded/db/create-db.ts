@@ -79,7 +79,7 @@ class SyncDb extends Scans<Generator<unknown>> {
     return (this.#async ??= new PromiseDb(this.#view, undefined));
   }
 
-  select(db: number, ...surplus: unknown[]): SyncDb {
+  withDatabase(db: number, ...surplus: unknown[]): SyncDb {
     return new SyncDb(selected(this.#view, db, surplus));
   }
 

@@ -33,7 +33,7 @@ export interface Db<S = string> extends Commands<S, 'now'> {
   /** The same database with promises, for blocking commands, subscriptions and pauses. */
   readonly async: AsyncDb<S>;
   /** Returns another database. This object keeps its own. */
-  select(db: number): Db<S>;
+  withDatabase(db: number): Db<S>;
   /** Runs any command that does not concern a connection, and returns its reply as it is: `call('INFO', 'memory')`. */
   call(name: string, ...words: Value[]): Reply<S>;
   call(words: readonly Value[]): Reply<S>;
@@ -73,7 +73,7 @@ export interface Db<S = string> extends Commands<S, 'now'> {
 /** A database whose methods return promises. See Db for them. */
 export interface AsyncDb<S = string> extends Commands<S, 'promise'>, BlockingCommands<S, 'promise'> {
   readonly buffers: AsyncDb<Buffer>;
-  select(db: number): AsyncDb<S>;
+  withDatabase(db: number): AsyncDb<S>;
   /**
    * Returns a database whose calls and subscriptions end with the signal's reason when it aborts. A command that still
    * waits does not run.
@@ -103,9 +103,9 @@ export interface TransactionOptions {
  * is assignable to this type, so a function that takes a `Transaction` works with both.
  */
 export interface Transaction<S = string>
-  extends Omit<Db<S>, NonTransactionalMethod | 'async' | 'multi' | 'watch' | 'buffers' | 'select'> {
+  extends Omit<Db<S>, NonTransactionalMethod | 'async' | 'multi' | 'watch' | 'buffers' | 'withDatabase'> {
   readonly buffers: Transaction<Buffer>;
-  select(db: number): Transaction<S>;
+  withDatabase(db: number): Transaction<S>;
 }
 
 /** Commands that run atomically at `exec`. Each method adds one, and returns this object. */

@@ -37,6 +37,6 @@ export function addMethods<T extends object>(
 export function checkCallable(command: Command | null): void {
   if (command === null || command.isContainer || !needsConnection(command)) return;
   const name = command.fullName.replace('|', ' ').toUpperCase();
-  const others = 'Use select(), multi(), watch() or subscribe() of the database, or a client';
+  const others = 'Use withDatabase(), multi(), watch() or subscribe() of the database, or a client';
   throw skeinError('SKEIN_INVALID_ARGUMENT', `${name} concerns a connection, so call() does not run it. ${others}`);
 }

@@ -1,4 +1,4 @@
-/** What distinguishes the objects of one `Db`: `db`, `db.buffers`, `db.select(1)`. */
+/** What distinguishes the objects of one `Db`: `db`, `db.buffers`, `db.withDatabase(1)`. */
 import type { Command } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { skeinError } from '../errors.ts';
@@ -30,10 +30,10 @@ export interface View {
 
 /**
  * Returns a copy for database `db`. Throws SKEIN_INVALID_ARGUMENT unless that is an integer from 0 on and `surplus`,
- * the further arguments of `select`, is empty. The upper limit is not checked.
+ * the further arguments of `withDatabase`, is empty. The upper limit is not checked.
  */
 export function selected(view: View, db: number, surplus: readonly unknown[]): View {
-  refuseSurplus(surplus, 'select', 'const other = db.select(1)');
+  refuseSurplus(surplus, 'withDatabase', 'const other = db.withDatabase(1)');
   if (!Number.isInteger(db) || db < 0) throw skeinError('SKEIN_INVALID_ARGUMENT', `There is no database ${db}`);
   return { ...view, db };
 }

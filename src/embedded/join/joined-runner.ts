@@ -2,8 +2,6 @@
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { AttachedRunner } from '../attach/attached-runner.ts';
 import type { Admission, ProgramAdmission } from '../attach/link-memory.ts';
-import { SharedClock } from '../shared-clock.ts';
-import { addOnMethod } from '../thread-server.ts';
 import { ServerLink } from '../attach/server-link.ts';
 import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
@@ -11,6 +9,8 @@ import type { Request } from '../db/request.ts';
 import { checkSize, type SizeLimits, SMALL_BYTES } from '../db/request-size.ts';
 import { checkStack } from '../db/stack-check.ts';
 import { serverClosed, skeinError } from '../errors.ts';
+import { SharedClock } from '../shared-clock.ts';
+import { addOnMethod } from '../thread-server.ts';
 import { JoinedTransactions } from './joined-transactions.ts';
 import type { Pulse } from './link-data.ts';
 import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts';

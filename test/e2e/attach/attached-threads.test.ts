@@ -30,13 +30,13 @@ test('a thread has all forms of calls, and needs no password', async () => {
     const long = 'é'.repeat(3_000_000);
     const popped = db.async.blpop('jobs', 0);
     const messages = await db.async.subscribe('news');
-    db.select(3).set('long', long);
+    db.withDatabase(3).set('long', long);
     db.rpush('jobs', 'job');
     db.publish('news', 'hello');
     const { value: message } = await messages[Symbol.asyncIterator]().next();
     messages.close();
     const refused = db.watch('n', (transaction) => (db.incr('n') > 0 ? transaction.incr('n').exec() : 0));
-    const isSame = [db.select(3).get('long') === long, (await db.async.select(3).get('long')) === long];
+    const isSame = [db.withDatabase(3).get('long') === long, (await db.async.withDatabase(3).get('long')) === long];
     return [await popped, message, refused, db.call('EVAL', 'return redis.call("GET", "n")', 0), isSame];
   });
   expect(results).toEqual([
@@ -48,7 +48,7 @@ test('a thread has all forms of calls, and needs no password', async () => {
   ]);
   await expect(thread.run((db) => db.lrange('n', 0, -1))).rejects.toMatchObject({ code: 'WRONGTYPE' });
   await expect(thread.run((db) => db.call('BLPOP', 'jobs', 0))).rejects.toMatchObject({ code: 'SKEIN_MUST_WAIT' });
-  await expect(thread.run((db) => db.select(99).get('n'))).rejects.toThrow('DB index is out of range');
+  await expect(thread.run((db) => db.withDatabase(99).get('n'))).rejects.toThrow('DB index is out of range');
   expect(server.db.call('CLIENT', 'LIST')).toContain(`name=thread-${thread.worker.threadId} `);
 });
 

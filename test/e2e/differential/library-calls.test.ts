@@ -127,7 +127,7 @@ function reset(setUp: readonly Words[]): void {
 
 function allData(): unknown[] {
   return Array.from({ length: DATABASES }, (_, number) => {
-    const db = server.db.buffers.select(number);
+    const db = server.db.buffers.withDatabase(number);
     const keys = db.keys('*').sort(Buffer.compare);
     return keys.map((key) => comparable([key, db.dump(key), db.call('PEXPIRETIME', key)]));
   });

@@ -44,12 +44,12 @@ describe('a process that joins', () => {
     const { owner, server, db } = await pair({ requirepass: 'secret', port: false });
     await owner.run("db.set('k', 'of the owner')");
     const large = Buffer.alloc(3_000_000, 'x\r\n');
-    db.select(3).set('large', large);
-    expect(db.select(3).buffers.get('large')!.equals(large)).toBe(true);
+    db.withDatabase(3).set('large', large);
+    expect(db.withDatabase(3).buffers.get('large')!.equals(large)).toBe(true);
     expect([db.get('k'), await db.async.get('k'), db.get('large')]).toEqual(['of the owner', 'of the owner', null]);
     expect(db.multi().incr('n').incr('n').exec()).toEqual([1, 2]);
     expect(() => db.incr('k')).toThrow('not an integer');
-    expect(() => db.select(16).get('k')).toThrow('out of range');
+    expect(() => db.withDatabase(16).get('k')).toThrow('out of range');
     expect(await owner.run("db.get('n')")).toBe('2');
 
     const clients = [new Redis(server.url), new Redis({ ...ioredisOptions(server), password: 'secret' })];

@@ -79,14 +79,19 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     const results = transact((tx) => {
       tx.hset(`order:${tx.incr('id')}`, { item: 'tea' });
       // `db` is part of the transaction, too.
-      db.select(3).set('large', large);
+      db.withDatabase(3).set('large', large);
       expect(() => tx.lpush('id', 'x')).toThrow(withCode('WRONGTYPE'));
-      expect(() => tx.select(16).get('id')).toThrow('out of range');
+      expect(() => tx.withDatabase(16).get('id')).toThrow('out of range');
       const script = tx.eval("return redis.call('INCR', KEYS[1])", ['id']);
-      return [tx.hgetall('order:1'), tx.keys('order:*'), script, tx.select(3).buffers.get('large')!.equals(large)];
+      return [
+        tx.hgetall('order:1'),
+        tx.keys('order:*'),
+        script,
+        tx.withDatabase(3).buffers.get('large')!.equals(large),
+      ];
     });
     expect(results).toEqual([{ item: 'tea' }, ['order:1'], 2, true]);
-    expect([db.get('id'), db.select(3).strlen('large')]).toEqual(['2', large.length]);
+    expect([db.get('id'), db.withDatabase(3).strlen('large')]).toEqual(['2', large.length]);
   });
 
   test('a throw rolls back data, journal, events, messages, blocked clients and indexes', async () => {
@@ -177,7 +182,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
   test("calls keep the program's order", async () => {
     const { db, transact } = await start();
     const { signal } = new AbortController();
-    const forms = [db.async, db.async.select(0).withSignal(signal), db.async.select(1)];
+    const forms = [db.async, db.async.withDatabase(0).withSignal(signal), db.async.withDatabase(1)];
     const pending: Promise<unknown>[] = [];
     const value = 'x'.repeat(200);
     for (let i = 0; i < 3000; i++) pending.push(db.async.set(`filler:${i}`, value), db.async.get(`filler:${i}`));
@@ -189,8 +194,8 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
       if (i % 10 === 9) transact((tx) => tx.rpush('log', i));
       else pending.push(forms[i % 3].eval(append, [], [i]));
     }
-    pending.push(db.async.select(2).set('k', 'new'));
-    expect(db.select(2).get('k')).toBe('new');
+    pending.push(db.async.withDatabase(2).set('k', 'new'));
+    expect(db.withDatabase(2).get('k')).toBe('new');
     await Promise.all(pending);
     expect([db.get('k'), db.lrange('log', 0, -1).map(Number)]).toEqual(['second', [...Array(60).keys()]]);
   });
@@ -217,7 +222,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
   test('close() lets pending calls finish, and ends those that block', async () => {
     const { server, db } = await start({ appendfsync: 'always' });
     const blocked = db.async.blpop('never', 0).catch(({ code }) => code);
-    const pending = Array.from({ length: 3000 }, (_, i) => db.async.select(i < 2000 ? 0 : 1).incr('n'));
+    const pending = Array.from({ length: 3000 }, (_, i) => db.async.withDatabase(i < 2000 ? 0 : 1).incr('n'));
     const closing = server.close();
     expect(() => db.get('n')).toThrow(withCode('SKEIN_SERVER_CLOSED'));
     await closing;

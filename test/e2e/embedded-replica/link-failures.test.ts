@@ -155,7 +155,7 @@ test('without a directory, a key arrives that other replicas load from a file', 
 test('a replica that cannot apply a write says so, and keeps its last state', async () => {
   const { master, db, replica } = await startBehindProxy({ databases: 2 });
   const failed = new Promise((resolve) => replica.once('failure', resolve));
-  master.db.select(5).set('key', 1);
+  master.db.withDatabase(5).set('key', 1);
   expect(await failed).toMatchObject({ code: 'SKEIN_SYNC_FAILED' });
   expect([replica.status().link, db.get('key')]).toEqual(['stopped', 'old']);
   await expect(replica.caughtUp({ timeout: 50 })).rejects.toMatchObject({ code: 'SKEIN_REPLICA_BEHIND' });

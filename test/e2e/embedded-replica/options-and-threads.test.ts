@@ -83,13 +83,13 @@ test('writes find the master behind a replica, but not a stranger at its address
   expect([await db.async.incr('count'), db.get('count'), master.db.get('count')]).toEqual([1, '1', '1']);
   // An address such as 127.0.0.1 leads elsewhere from another machine. The link of the middle stays.
   proxy.target = stranger.port;
-  await expect(db.select(1).async.incr('count')).rejects.toMatchObject({ code: 'SKEIN_NOT_MASTER' });
-  expect(stranger.db.select(1).dbsize()).toBe(0);
+  await expect(db.withDatabase(1).async.incr('count')).rejects.toMatchObject({ code: 'SKEIN_NOT_MASTER' });
+  expect(stranger.db.withDatabase(1).dbsize()).toBe(0);
 });
 
 test('a database that the master lacks is not reported as a failure of the network', async () => {
   const { db } = await startReplica((await startServer()).port);
-  await expect(db.select(99).async.set('key', 1)).rejects.toMatchObject({ code: 'ERR' });
+  await expect(db.withDatabase(99).async.set('key', 1)).rejects.toMatchObject({ code: 'ERR' });
 });
 
 test('watches use a connection again, unless it still watches keys', async () => {

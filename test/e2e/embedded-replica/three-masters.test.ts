@@ -55,8 +55,8 @@ for (const [name, command] of MASTERS)
       expect(await Promise.all(numbers.map((n) => db.async.rpush('list', n)))).toEqual(numbers);
       expect(db.lrange('list', 0, -1)).toEqual(numbers.map(String));
       const bytes = Buffer.alloc(1 << 20, 0xfe);
-      await db.select(3).async.set('bytes', bytes);
-      expect([db.select(3).buffers.get('bytes')!.equals(bytes), db.get('bytes')]).toEqual([true, null]);
+      await db.withDatabase(3).async.set('bytes', bytes);
+      expect([db.withDatabase(3).buffers.get('bytes')!.equals(bytes), db.get('bytes')]).toEqual([true, null]);
       expect(thrownCode(() => db.incr('a'))).toBe('SKEIN_MUST_WAIT');
       await expect(db.async.incr('list')).rejects.toMatchObject({ code: 'WRONGTYPE' });
       expect(await client.must('GET', 'a')).toBe('50');

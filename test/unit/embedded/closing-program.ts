@@ -106,7 +106,14 @@ async function use(server: SkeinServer) {
   streams[0].write('PING\r\n');
   await once(streams[0], 'data');
   await server.clock.advance(1);
-  const others = [db.buffers, db.select(1), db.multi(), db.async, await db.async.subscribe('news'), server.share()];
+  const others = [
+    db.buffers,
+    db.withDatabase(1),
+    db.multi(),
+    db.async,
+    await db.async.subscribe('news'),
+    server.share(),
+  ];
   const waiting = db.async.blpop('nothing', 0).catch((error) => error);
   return {
     client,

@@ -12,6 +12,7 @@ import { usageOf } from './argument-errors.ts';
 /** The equivalents of methods that are not commands, or whose command `call` refuses. The keys are in lower case. */
 const EQUIVALENTS = new Map([
   ['pipeline', 'db.multi()'],
+  ['select', 'const other = db.withDatabase(1), which leaves db unchanged'],
   ['execaspipeline', 'exec()'],
   ['sendcommand', 'db.call(name, ...words)'],
   ['callbuffer', 'db.buffers.call(name, ...words)'],

@@ -68,7 +68,7 @@ test('GET without its handler gives the same values', async () => {
   db.set('key', Buffer.from([97, 255]));
   expect(await getOften(db, 'key')).toEqual(all('a\ufffd'));
   expect(db.buffers.get('key')).toEqual(Buffer.from([97, 255]));
-  expect(await getOften(db.select(1), 'key')).toEqual(all(null));
+  expect(await getOften(db.withDatabase(1), 'key')).toEqual(all(null));
   db.rpush('list', 'x');
   for (const _ of KEYS) expect(() => db.get('list')).toThrow('WRONGTYPE');
 });

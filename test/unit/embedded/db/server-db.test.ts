@@ -80,8 +80,8 @@ describe('values', () => {
     for (const call of calls) expect(call).toThrow(withCode('SKEIN_INVALID_ARGUMENT'));
     expect(() => db.set('k', Buffer.alloc(2 ** 20 + 1))).toThrow(withCode('SKEIN_OUT_OF_RANGE'));
     await expect(db.async.set('k', Buffer.alloc(2 ** 20 + 1))).rejects.toEqual(withCode('SKEIN_OUT_OF_RANGE'));
-    expect(() => db.select(16).set('k', 'v')).toThrow('DB index is out of range');
-    await expect(db.async.select(16).set('k', 'v')).rejects.toThrow('DB index is out of range');
+    expect(() => db.withDatabase(16).set('k', 'v')).toThrow('DB index is out of range');
+    await expect(db.async.withDatabase(16).set('k', 'v')).rejects.toThrow('DB index is out of range');
     expect(db.dbsize()).toBe(0);
   });
 
@@ -296,7 +296,7 @@ describe('it is the same server', () => {
   test('a write is in the file when its call returns, and survives a restart', async () => {
     const dir = directory();
     const server = await start({ port: false, dir, appendonly: true });
-    server.db.select(3).set('k', 'first');
+    server.db.withDatabase(3).set('k', 'first');
     server.db.multi().set('a', 'second').exec();
     const entries = readdirSync(join(dir, 'appendonlydir'), { recursive: true, withFileTypes: true });
     const files = entries.filter((file) => file.isFile());
@@ -306,7 +306,7 @@ describe('it is the same server', () => {
     await server.close();
     expect(() => server.db.get('k')).toThrow(withCode('SKEIN_SERVER_CLOSED'));
     await expect(server.db.async.get('k')).rejects.toEqual(withCode('SKEIN_SERVER_CLOSED'));
-    expect((await start({ port: false, dir, appendonly: true })).db.select(3).get('k')).toBe('first');
+    expect((await start({ port: false, dir, appendonly: true })).db.withDatabase(3).get('k')).toBe('first');
   });
 
   test('port: false opens no socket', async () => {
@@ -423,9 +423,9 @@ describe('what has to wait', () => {
     await db.async.call('CLIENT', 'PAUSE', 100_000, 'WRITE');
     expect(() => db.set('refused', 1)).toThrow(withCode('SKEIN_MUST_WAIT'));
     expect(() => db.multi().set('refused', 1).exec()).toThrow(withCode('SKEIN_MUST_WAIT'));
-    const later = db.async.select(1).set('later', 1);
+    const later = db.async.withDatabase(1).set('later', 1);
     // The read must not overtake the paused write.
-    expect(() => db.select(1).get('later')).toThrow(withCode('SKEIN_MUST_WAIT'));
+    expect(() => db.withDatabase(1).get('later')).toThrow(withCode('SKEIN_MUST_WAIT'));
     server.connect().end('CLIENT UNPAUSE\r\n');
     expect([await later, db.exists('refused')]).toEqual(['OK', 0]);
     for (const change of [() => server.flush(), () => server.restore(snapshot)]) {

@@ -14,8 +14,8 @@ import { SharedClock } from '../../../../src/embedded/shared-clock.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { CommandGenerator } from '../../../e2e/fuzz/command-generator.ts';
 import { collectPayloads } from '../../../e2e/fuzz/sample-keys.ts';
-import { RespClient } from '../../../support/resp-client.ts';
 import { seedOf } from '../../../support/property-seed.ts';
+import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
 const ROUNDS = Number(process.env['TRANSACTION_ROUNDS'] ?? 150);
@@ -74,7 +74,7 @@ test('random commands leave no trace after a rollback, and reach replica and jou
   await waitUntil('the replica', () => replica.db.exists('end') === 1);
   const digest = await digestOf(db);
   expect(await digestOf(replica.db)).toBe(digest);
-  for (const { arena } of master["worker"]!.start.shared.shards) checkMemory(arena);
+  for (const { arena } of master['worker']!.start.shared.shards) checkMemory(arena);
   await master.close();
   // A replay lets no key expire, and the frozen clock keeps all keys afterwards.
   const clock = new SharedClock();

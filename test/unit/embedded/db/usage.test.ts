@@ -37,7 +37,7 @@ test.each([
   ["db.multi().set('k', 'v').exec(fn)", 'takes no callback'],
   ["db.watch('a', 'b')", 'watch([key, …], (multi) =>'],
   ["db.async.watch('a')", 'watch([key, …], (multi) =>'],
-  ['db.select(1, fn)', 'const other = db.select(1)'],
+  ['db.withDatabase(1, fn)', 'const other = db.withDatabase(1)'],
   ['db.scanIterator(0)', 'scanIterator({ match, count, type })'],
   ["db.sscanIterator('s', { MATCH: 'a*' })", 'sscanIterator(key, { match, count })'],
   ["db.hscanIterator('h', {}, 'MATCH', 'a*')", 'hscanIterator(key, { match, count })'],

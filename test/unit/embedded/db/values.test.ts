@@ -375,7 +375,7 @@ test("an error of the program's own code is thrown as it is", async () => {
 });
 
 test('console.log shows a database in one line', () => {
-  expect([db, db.select(2).async.buffers].map((one) => inspect(one))).toEqual([
+  expect([db, db.withDatabase(2).async.buffers].map((one) => inspect(one))).toEqual([
     'Db { database: 0 }',
     'AsyncDb { database: 2, buffers: true }',
   ]);
