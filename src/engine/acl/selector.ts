@@ -233,9 +233,9 @@ export class Selector {
     this.channelPatterns = [];
   }
 
-  /** Applies a rule `~pattern`, `%R~pattern`, `%W~pattern` or `%RW~pattern`. */
+  /** Applies a rule `~pattern`, `%R~pattern`, `%W~pattern` or `%RW~pattern`. As in Redis, `%RW` means `%RW~`. */
   private addKeyPattern(rule: string): void {
-    const parts = /^(?:%(r|w|rw|wr))?~(.*)$/is.exec(rule);
+    const parts = /^(?:%(r|w|rw|wr))?(?:~|$)(.*)$/is.exec(rule);
     if (this.allKeys) throw new AclRuleError(PATTERN_AFTER_ALL_KEYS);
     if (parts === null) throw new AclRuleError(SYNTAX);
     const letters = (parts[1] ?? 'rw').toLowerCase();

@@ -78,6 +78,8 @@ function refuse(
   if (denial === ALLOWED) return null;
   const ownError = unnamedKeysError(command, args, denial);
   if (ownError !== null) return ownError;
+  // ACL LOG shows the command that the client has sent. Within a script or a transaction, that is EVAL or EXEC.
+  if (wording === NO_PERMISSION) session.lastCommand = command.id;
   record(session, command, args, denial, wording === IN_SCRIPT);
   return wording(user, command, denial);
 }

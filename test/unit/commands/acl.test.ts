@@ -74,6 +74,20 @@ describe('a restricted user', () => {
   });
 });
 
+test.each([
+  ['SELECT 2;SET a b', 'db=2 .* cmd=set '],
+  ['PING;GET b', 'cmd=get '],
+  ['MULTI;CONFIG GET x', 'cmd=config\\|get '],
+  ['PING;AUTH nobody x', 'cmd=auth '],
+  ["PING;EVAL redis.call('get','b') 0", 'cmd=eval '],
+  ['MULTI;ACL SETUSER u -get;GET a;EXEC', 'cmd=exec '],
+])('ACL LOG shows the client as of the refused command: %s', (lines, expected) => {
+  const server = new InProcess();
+  const { run } = asUser(server, '~a', '+@all', '-set', '-config');
+  for (const line of lines.split(';')) run(...line.split(' '));
+  expect(server.run('ACL', 'LOG')).toMatch(RegExp(expected));
+});
+
 test('a disabled default user: clients must authenticate as another one', () => {
   const server = new InProcess();
   server.run('ACL', 'SETUSER', 'u', 'on', '>x', '~*', '&*', '+@all');

@@ -19,6 +19,8 @@ describe('the description of a user', () => {
       ['%R~a*', '%W~a*', '%W~b', '&c', '+get', '+@read'],
       'off sanitize-payload ~a* %W~b resetchannels &c -@all +get +@read',
     ],
+    [['%RW'], 'off sanitize-payload ~ resetchannels -@all'],
+    [['%r'], 'off sanitize-payload %R~ resetchannels -@all'],
     // A later rule for a command replaces the earlier ones, including those for its subcommands.
     [['+config|get', '-config|set', '+config'], 'off sanitize-payload resetchannels -@all +config'],
     [['+@all', '-client', '+client|id'], 'off sanitize-payload resetchannels +@all -client +client|id'],
@@ -42,6 +44,8 @@ test.each([
   ['+@nope', 'Unknown command or category name in ACL'],
   ['%~x', 'Syntax error'],
   ['%RR~x', 'Syntax error'],
+  ['%', 'Syntax error'],
+  ['%RWx', 'Syntax error'],
   ['~a b', 'Syntax error'],
   ['nope', 'Syntax error'],
   ['#12', 'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters'],
