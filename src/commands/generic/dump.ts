@@ -128,6 +128,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
       ks.remove(ctx.db, old);
       ctx.signalModified(1, GENERIC_EVENT.del);
     }
+    ctx.counters[COUNTER.expiredKeys]++;
     return reply.ok();
   }
   // A payload with a wrong checksum (DEBUG allows it) could not be loaded again, and Redis 7.0 could not load one of a

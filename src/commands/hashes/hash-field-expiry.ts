@@ -9,6 +9,7 @@
 import { newArray } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -222,6 +223,7 @@ export function giveExpiry(
 ): number {
   if (expiry <= ctx.expiryMs) {
     hashes.remove(position);
+    ctx.counters[COUNTER.expiredFields]++;
     return DELETED;
   }
   if (hashes.canBeTimed()) {

@@ -2,6 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -216,6 +217,7 @@ export function hsetex(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   const hasPassed = expiry !== NO_TIME && expiry <= ctx.expiryMs;
   if (hasPassed && ctx.entry === 0) {
     for (const event of EVENTS_OF_BRIEF_HASH) ctx.signalModified(1, event, 0);
+    ctx.counters[COUNTER.expiredFields] += pairs;
     return reply.integer(1);
   }
   if (!hasPassed && !reserveForPairs(ctx, args, first, 2, pairs, reply)) return;
@@ -247,6 +249,7 @@ function deletePairs(ctx: CommandContext, hashes: Hashes, args: Args, first: num
     outcomes.put(i, position === 0 ? NO_FIELD : DELETED);
     if (position !== 0) hashes.remove(position);
   }
+  ctx.counters[COUNTER.expiredFields] += pairs;
   ctx.signalModified(1, HASH_EVENT.hset, 0);
   if (outcomes.howMany(DELETED) === 0) ctx.signalModified(1, HASH_EVENT.hdel, 0);
   settleDeleted(ctx, args, first, 2);

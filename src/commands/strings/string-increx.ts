@@ -5,6 +5,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import {
   addLongDoubles,
@@ -215,6 +216,7 @@ function storeResult(
 ): void {
   if (expiry >= 0 && expiry <= ctx.expiryMs) {
     if (h !== 0) removeKey(ctx, 1, h);
+    ctx.counters[COUNTER.expiredKeys]++;
     return;
   }
   const hadExpiry = h !== 0 && ctx.ks.expiryOf(h) !== NO_EXPIRY;

@@ -2,6 +2,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
+import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { KEEP_EXPIRY, MAX_EXPIRY_MS, NO_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -73,6 +74,7 @@ export function setWithExpiry(
 ): void {
   if (expiry >= 0 && expiry <= ctx.expiryMs) {
     if (h !== 0) removeKey(ctx, keyArg, h);
+    ctx.counters[COUNTER.expiredKeys]++;
     return;
   }
   store(ctx, args, keyArg, valueArg, expiry, h);

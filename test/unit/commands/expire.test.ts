@@ -140,3 +140,29 @@ describe('TTL and its variants', () => {
     expect(server.effects()).toEqual([]);
   });
 });
+
+describe('an expiry time in the past counts in INFO as in Redis 8.8', () => {
+  it.each([
+    ['SET k v PXAT 1', 1, 0],
+    ['SET new v EXAT 1', 1, 0],
+    ['SET k v NX PXAT 1', 0, 0],
+    ['MSETEX 2 a v b v PXAT 1', 2, 0],
+    ['INCREX k PXAT 1', 1, 0],
+    ['RESTORE new 1 <payload> ABSTTL', 1, 0],
+    ['PEXPIREAT k 1', 0, 0],
+    ['GETEX k PXAT 1', 0, 0],
+    ['HPEXPIREAT h 1 FIELDS 2 f absent', 0, 1],
+    ['HGETEX h PXAT 1 FIELDS 2 f absent', 0, 1],
+    ['HSETEX h PXAT 1 FIELDS 2 f v absent v', 0, 2],
+    ['HSETEX new PXAT 1 FIELDS 2 f v g v', 0, 2],
+  ])('%s', (line, keys, fields) => {
+    const server = new InProcess();
+    server.run('SET', 'k', 1);
+    server.run('HSET', 'h', 'f', 1, 'g', 2);
+    const payload = Buffer.from(server.run('DUMP', 'k').replace(/^\$\d+\r\n|\r\n$/g, ''), 'latin1');
+    expect(server.run(...line.split(' ').map((word) => (word === '<payload>' ? payload : word)))).not.toMatch(/^-/);
+    const info = server.run('INFO', 'stats');
+    expect(info).toContain(`expired_keys:${keys}\r`);
+    expect(info).toContain(`expired_subkeys:${fields}\r`);
+  });
+});
