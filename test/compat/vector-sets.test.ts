@@ -18,7 +18,7 @@ const SEED = seedOf('VECTOR_SEED');
 const COMMANDS = Number(process.env['VECTOR_COMMANDS'] ?? 1000);
 const choice = new SeededChoice(SEED);
 
-/** Redis computes with float32. That can also round a number of Q8 the other way, by a 127th of the greatest. */
+/** Redis computes scores and the projection of REDUCE with float32. Without REDUCE, VEMB is exactly the same. */
 const SETS = [
   { key: 'plain', dimensions: 5, before: [], after: ['NOQUANT'], tolerance: 1e-5 },
   { key: 'wide', dimensions: 70, before: [], after: ['NOQUANT', 'M', 8], tolerance: 1e-5 },
@@ -196,7 +196,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], `vector sets beside Redis 8.8 (VEC
       else {
         const command = choice.chance(0.6) ? write(set) : read(set);
         const [found, expected] = await Promise.all([ours.call(...command), theirs.call(...command)]);
-        expectAlike(found, expected, set.tolerance, command);
+        expectAlike(found, expected, set.key === 'reduced' ? set.tolerance : 0, command);
       }
     }
     expect(hits).toBeGreaterThan(COMMANDS / 2);

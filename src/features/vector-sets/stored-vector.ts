@@ -17,6 +17,8 @@ export type Quantization = (typeof QUANTIZATIONS)[number];
 export const RANGE_AT = 8;
 export const NUMBERS_AT = 12;
 const MAX_CODE = 127;
+/** Below this sum, subnormal float32 squares make the length inaccurate. */
+const MIN_FLOAT32_SQUARES = 2 ** -100;
 
 /** What all vectors of a set have in common. It is fixed by the first VADD. */
 export interface Shape {
@@ -42,16 +44,15 @@ export function storedBytes({ dimensions, quantization }: Shape): number {
 export function encode(shape: Shape, vector: Float64Array): Buffer {
   const stored = Buffer.allocUnsafe(storedBytes(shape)).fill(0);
   const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
-  const length = Math.sqrt(product(vector, vector));
-  const unit = normalize(vector, scratchVector(vector.length));
-  view.setFloat64(0, Number.isFinite(Math.fround(length)) ? Math.fround(length) || 1 : length, true);
+  const unit = scratchVector(vector.length);
+  view.setFloat64(0, normalizeAsFloat32(vector, unit), true);
   if (shape.quantization === 'f32') {
     for (let i = 0; i < unit.length; i++) view.setFloat32(NUMBERS_AT + (i << 2), unit[i], true);
   } else if (shape.quantization === 'bin') {
     for (let i = 0; i < unit.length; i++) stored[NUMBERS_AT + (i >> 3)] |= Number(unit[i] > 0) << (i & 7);
   } else {
     const range = largestMagnitude(unit);
-    const factor = range === 0 ? 0 : MAX_CODE / range;
+    const factor = range === 0 ? 0 : Math.fround(MAX_CODE / range);
     view.setFloat32(RANGE_AT, range, true);
     for (let i = 0; i < unit.length; i++) {
       // Halves are rounded away from zero.
@@ -60,6 +61,29 @@ export function encode(shape: Shape, vector: Float64Array): Buffer {
     }
   }
   return stored;
+}
+
+/**
+ * Fills `unit` with the normalized vector, and returns the original length, which is 1 for a zero vector. The float32
+ * operations and their order are those of Redis, so that the results are equal in every bit. Where the squares would
+ * overflow or underflow, double precision is used.
+ */
+function normalizeAsFloat32(vector: Float64Array, unit: Float64Array): number {
+  const { fround } = Math;
+  const square = (i: number): number => fround(vector[i] * vector[i]);
+  let squares = 0;
+  let at = 0;
+  for (; at + 4 <= vector.length; at += 4)
+    squares = fround(squares + fround(fround(fround(square(at) + square(at + 1)) + square(at + 2)) + square(at + 3)));
+  for (; at < vector.length; at++) squares = fround(squares + square(at));
+  if (squares >= MIN_FLOAT32_SQUARES && Number.isFinite(squares)) {
+    const length = fround(Math.sqrt(squares));
+    for (let i = 0; i < vector.length; i++) unit[i] = fround(vector[i] / length);
+    return length;
+  }
+  normalize(vector, unit);
+  const length = Math.sqrt(product(vector, vector));
+  return Number.isFinite(fround(length)) ? fround(length) || 1 : length;
 }
 
 /**
@@ -89,8 +113,12 @@ export function embedding(shape: Shape, stored: Buffer): Float64Array {
   decode(shape, stored, 0, vector);
   if (shape.quantization === 'bin') return vector.map(Math.sign);
   const length = stored.readDoubleLE(0);
-  return vector.map((number) => {
-    const original = Math.fround(number) * length;
+  const range = stored.readFloatLE(RANGE_AT);
+  return vector.map((number, i) => {
+    // Redis rounds the product with the range before it divides.
+    const unit =
+      shape.quantization === 'int8' ? Math.fround(stored.readInt8(NUMBERS_AT + i) * range) / MAX_CODE : number;
+    const original = Math.fround(unit) * length;
     return Number.isFinite(Math.fround(original)) ? Math.fround(original) : original;
   });
 }

@@ -211,6 +211,18 @@ describe('a set', () => {
   });
 });
 
+// These are replies of Redis 8.8.
+test.each([
+  ['1 2 3', 'NOQUANT', '1 2 3'],
+  ['0.1 0.2 0.3', 'NOQUANT', '0.09999999403953552 0.19999998807907104 0.30000001192092896'],
+  ['1 2 3', 'Q8', '0.992125928401947 2.007874011993408 3'],
+  ['0.1 0.2 0.3', 'Q8', '0.09921260178089142 0.20078741014003754 0.30000001192092896'],
+])('VEMB of %s with %s rounds as Redis does', (values, quantization, expected) => {
+  const server = new InProcess();
+  server.run('VADD', 'v', 'VALUES', 3, ...values.split(' '), 'a', quantization);
+  expect(call(server, 'VEMB', 'v', 'a')).toEqual(expected.split(' '));
+});
+
 describe('a filter', () => {
   const matches = (expression: string, attributes = '{}'): boolean =>
     new Filter(expression, budgetWith()).matches(attributes);
