@@ -58,18 +58,18 @@ function textArgument(args: Args): string | null {
   return given?.includes('\0') === false ? given : null;
 }
 
-function readAddition(args: Args): { score: number; increments: boolean; payload: Buffer | null } {
+function readAddition(args: Args): { score: number; increments: boolean; payload: Buffer } {
   const score = Math.fround(parseFloatStrict(args.buf, args.starts[3], args.ends[3]));
   if (Number.isNaN(score)) throw new SearchError('ERR invalid score');
   let increments = false;
-  let payload: Buffer | null = null;
+  let payload: Buffer = NO_PAYLOAD;
   for (let arg = 4; arg < args.count; arg++) {
     if (args.equalsIgnoreCase(arg, 'incr')) increments = true;
     else if (args.equalsIgnoreCase(arg, 'payload') && ++arg < args.count)
       payload = args.buf.subarray(args.starts[arg], args.ends[arg]);
     else throw new SearchError(ERR.SYNTAX);
   }
-  if (payload !== null && payload.length > MAX_PAYLOAD_BYTES)
+  if (payload.length > MAX_PAYLOAD_BYTES)
     throw new SearchError(`ERR a payload can have at most ${MAX_PAYLOAD_BYTES} bytes`);
   return { score, increments, payload };
 }
@@ -85,9 +85,10 @@ function ftSugadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (given === null && ctx.isRecord) return reply.integer(root && dictionaries.count(root));
   if (given === null) throw new SearchError(`ERR a suggestion can have at most ${MAX_TEXT_BYTES} bytes, and no byte 0`);
   const old = root && dictionaries.find(root, given);
-  const base = old !== 0 && increments ? suggestionOf(dictionaries.member(old)) : { score: 0, payload: NO_PAYLOAD };
-  if (Number.isNaN(base.score + score)) throw new SearchError('ERR resulting score is not a number (NaN)');
-  const member = memberOf({ text: given, score: base.score + score, payload: payload ?? base.payload });
+  const base = old !== 0 ? suggestionOf(dictionaries.member(old)) : { score: 0, payload: NO_PAYLOAD };
+  const newScore = (increments ? base.score : 0) + score;
+  if (Number.isNaN(newScore)) throw new SearchError('ERR resulting score is not a number (NaN)');
+  const member = memberOf({ text: given, score: newScore, payload: payload.length > 0 ? payload : base.payload });
   if (!ctx.reserve(dictionaries.growthBytes(root, member) + args.length(1) + SLACK_BYTES))
     throw new SearchError(ERR.OOM);
 

@@ -43,7 +43,10 @@ test('scores and payloads change, and the key goes with its last suggestion', ()
   expect([server.line('FT.SUGADD a abcd 2 PAYLOAD one'), server.line('FT.SUGADD a abcd 4 INCR')]).toEqual([1, 1]);
   expect(shown()).toEqual(['abcd', '3', 'one']);
   server.line('FT.SUGADD a abcd 2');
-  expect([shown(), server.line('TYPE a'), server.line('FT.SUGLEN a')]).toEqual([['abcd', '1', null], 'trietype0', 1]);
+  expect([shown(), server.line('TYPE a'), server.line('FT.SUGLEN a')]).toEqual([['abcd', '1', 'one'], 'trietype0', 1]);
+  server.line('FT.SUGADD a abcd 2 PAYLOAD two');
+  server.line('FT.SUGADD a abcd 4 PAYLOAD', '');
+  expect(shown()).toEqual(['abcd', '2', 'two']);
   expect(['ABCD', 'abc', 'abcd', 'abcd'].map((text) => server.call('FT.SUGDEL', 'a', text))).toEqual([0, 0, 1, 0]);
   expect([server.line('EXISTS a'), server.line('FT.SUGLEN a'), shown()]).toEqual([0, 0, []]);
   server.line('FLUSHALL SYNC');
