@@ -85,7 +85,7 @@ const OPERATORS = new Map<string, readonly [level: number, make: Operator]>([
   ['+', [4, arithmetic((a, b) => a + b)]],
   ['-', [4, arithmetic((a, b) => a - b)]],
   ['*', [5, arithmetic((a, b) => a * b)]],
-  ['/', [5, arithmetic((a, b) => (b === 0 ? Number.NaN : a / b))]],
+  ['/', [5, arithmetic((a, b) => a / b)]],
   ['%', [5, arithmetic((a, b) => a % b)]],
   ['^', [POWER_LEVEL, arithmetic(power)]],
 ]);

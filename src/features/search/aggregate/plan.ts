@@ -84,9 +84,22 @@ export class AggregateRequest {
   private addStep(step: Step): void {
     const { steps } = this;
     if (steps.length === MAX_STEPS) throw new SearchError(`An aggregation can have at most ${MAX_STEPS} steps`);
+    const last = steps.at(-1);
+    if (step.kind === 'LIMIT') this.addLimit(step);
     // Query builders write LIMIT and SORTBY in the order of their calls, and mean the first rows of the sorted ones.
-    const isBeforeSort = step.kind === 'SORTBY' && steps.at(-1)?.kind === 'LIMIT' && steps.at(-2)?.kind !== 'SORTBY';
-    steps.splice(isBeforeSort ? -1 : steps.length, 0, step);
+    else if (step.kind === 'SORTBY' && last?.kind === 'LIMIT' && steps.at(-2)?.kind !== 'SORTBY')
+      steps.splice(-1, 1, { ...step, max: null }, { ...last, count: step.max ?? last.count });
+    else steps.push(step);
+  }
+
+  /** Overrides a LIMIT directly before it and the MAX of its SORTBY, because Redis keeps only the last row count. */
+  private addLimit(limit: Extract<Step, { kind: 'LIMIT' }>): void {
+    const { steps } = this;
+    if (steps.at(-1)?.kind === 'LIMIT') steps.pop();
+    const at = steps.findLastIndex(({ kind }) => kind !== 'APPLY' && kind !== 'FILTER');
+    const sort = steps[at];
+    if (sort?.kind === 'SORTBY' && sort.max !== null) steps[at] = { ...sort, max: limit.offset + limit.count };
+    steps.push(limit);
   }
 }
 

@@ -15,6 +15,8 @@ import type { Words } from '../words.ts';
 const BYTES_PER_WORD = 6;
 /** Matches with at most this many words between them are in the same fragment. */
 const MAX_GAP = 7;
+/** A summary without matches omits at most this many bytes to end at a word boundary. */
+const MAX_OMITTED_BYTES = 48;
 const MATCH_BYTES = 160;
 const WORK = { byte: 16, word: 64, match: 64 } as const;
 
@@ -153,7 +155,7 @@ export class TextMarks {
     const { text, matches } = marked;
     marked.joinsLines = true;
     if (matches.length === 0) {
-      yield* marked.copy(0, endBefore(text, 0, this.contextWords * BYTES_PER_WORD), 0, -1);
+      yield* marked.copy(0, headEnd(text, (this.fragments * this.contextWords + 1) * BYTES_PER_WORD - 1), 0, -1);
       return;
     }
     let copied = 0;
@@ -267,4 +269,16 @@ function endBefore(text: string, earliest: number, latest: number): number {
   let at = latest;
   while (at > earliest && (isInWord(text, at) || !isInWord(text, at - 1))) at--;
   return at;
+}
+
+/**
+ * Returns the end of a prefix of at most `maxBytes`. It is the end of a word if one is near, and otherwise the end of a
+ * UTF-8 character, because languages such as Chinese have no spaces.
+ */
+function headEnd(text: string, maxBytes: number): number {
+  const earliest = Math.max(maxBytes - MAX_OMITTED_BYTES, 0);
+  let end = endBefore(text, earliest, maxBytes);
+  if (end > earliest || end === text.length) return end;
+  for (end = maxBytes; end > earliest && (text.charCodeAt(end) & 0xc0) === 0x80; ) end--;
+  return end;
 }

@@ -258,7 +258,8 @@ function readVectorOptions(words: Words): VectorOptions {
 
 /** A path that a command keeps needs its `budget`. Throws SearchError if the path is wrong. */
 export function jsonPathOf(path: string, budget: Budget | null): Path {
-  const buf = Buffer.from(path, 'latin1');
+  // As in Redis, search reads `$a` as `$.a`, while the JSON commands read it as the legacy path of a member "$a".
+  const buf = Buffer.from(path.replace(/^\$(?=[^.[\s])/, '$$.'), 'latin1');
   try {
     return budget === null ? parsePath(buf, 0, buf.length) : heldPath(budget, buf, 0, buf.length);
   } catch (error) {

@@ -58,6 +58,8 @@ export class HybridRequest {
     const { words } = call;
     this.call = call;
     this.options = new HybridOptions(call.settings);
+    if (/^\d+$/.test(words.keyword) && words.count('FT.HYBRID') !== 2)
+      throw new SearchError('FT.HYBRID needs exactly two subqueries: SEARCH and VSIM');
     words.choice('FT.HYBRID', ['SEARCH']);
     const text = words.next('SEARCH');
     while (this.options.takeScoring(words) || this.takeName(words, 'text'));

@@ -27,6 +27,8 @@ const MAX_DEPTH = 128;
 const MAX_VECTORS = 16;
 const MAX_WILDCARD_BYTES = 1024;
 const METERS: Readonly<Record<string, number | undefined>> = { m: 1, km: 1000, mi: 1609.34, ft: 0.3048 };
+/** The name of a parameter in a tag ends at white space or a star. */
+const PARAM_NAME = /^[!-)+-\xff]*/;
 const NONE: Node = { kind: 'none' };
 
 /** Throws SearchError. */
@@ -341,24 +343,36 @@ class QueryParser {
     const text = this.in;
     const isOpenBefore = text.takes('*');
     const isQuoted = text.char === '"' || (text.char === "'" && !this.isOld);
-    if (isQuoted || text.char === '$') {
-      const tag = isQuoted ? unescaped(this.quoted()) : text.wordOrParam();
-      return { tag, isOpenBefore, isOpenBehind: text.takes('*') };
-    }
-    const raw = text.until('|}');
+    if (isQuoted) return { tag: unescaped(this.quoted()), isOpenBefore, isOpenBehind: text.takes('*') };
+    return { ...this.unquotedTag(text.until('|}')), isOpenBefore };
+  }
+
+  /** Resolves the escapes and the parameters of a tag. A parameter can stand for each of its words. */
+  private unquotedTag(raw: string): { tag: string; isOpenBehind: boolean } {
+    const text = this.in;
+    // `tag` is the result for raw[0, resolved).
+    let [tag, resolved] = ['', 0];
     // The end of the last character that is no plain space, and whether that is a plain star.
     let end = 0;
     let isOpenBehind = false;
     for (let at = 0; at < raw.length; at++) {
       if (raw.charCodeAt(at) <= 32) continue;
-      if (isOpenBehind || '{$'.includes(raw[at])) throw text.error('inside a tag, *, { and $ need a backslash');
+      const isInWord = at > 0 && at === end;
+      if (isOpenBehind || raw[at] === '{' || (raw[at] === '$' && isInWord))
+        throw text.error('inside a tag, *, { and $ need a backslash');
       isOpenBehind = raw[at] === '*';
-      if (raw[at] === '\\') at++;
+      if (raw[at] === '$') {
+        if (at > 0) this.countTags(1);
+        const name = PARAM_NAME.exec(raw.slice(at + 1))![0];
+        tag += unescaped(raw.slice(resolved, at)) + text.termParam(unescaped(name));
+        at += name.length;
+        resolved = at + 1;
+      } else if (raw[at] === '\\') at++;
       end = at + 1;
     }
     if (end === 0) throw text.error();
     if (raw[0] === '%' && raw[end - 1] === '%') throw text.error('tags have no fuzzy matching');
-    return { tag: unescaped(raw.slice(0, end - +isOpenBehind)), isOpenBefore, isOpenBehind };
+    return { tag: tag + unescaped(raw.slice(resolved, end - +isOpenBehind)), isOpenBehind };
   }
 
   private comparison(name: string, comparison: string): Node {

@@ -14,6 +14,8 @@ const MAX_REPEATED_BYTES = 64 * 1024;
 
 /** A number with a sign or a fraction is one word. Other numbers are words anyway. */
 const NUMBER = /-\d+(?:\.\d+)?|\d+\.\d+/y;
+/** As in Redis, a backslash in a parameter escapes only ASCII punctuation and white space. Other backslashes stay. */
+const PARAM_ESCAPE = /\\([\t-\r -/:-@[-`{-~])/g;
 /** How `w'pattern'` begins. */
 const WILDCARD = {
   tag: /w'/y,
@@ -110,11 +112,15 @@ export class QueryText {
 
   /** Takes a word, or a parameter and returns its value. */
   wordOrParam(): string {
-    if (!this.takesAtOnce('$')) return this.word();
-    const value = this.param(this.word());
+    return this.takesAtOnce('$') ? this.termParam(this.word()) : this.word();
+  }
+
+  /** Returns the unescaped value of a parameter that stands for a word or a tag. Throws SearchError. */
+  termParam(name: string): string {
+    const value = this.param(name);
     this.paramBytesLeft -= value.length;
     if (this.paramBytesLeft < 0) throw this.error('long parameters are used too often');
-    return value;
+    return value.replace(PARAM_ESCAPE, '$1');
   }
 
   param(name: string): string {
@@ -146,8 +152,9 @@ export class QueryText {
   }
 
   numberOf(item: string): number {
-    const number = item.startsWith('-$') ? -numberOf(this.valueOf(item.slice(1))) : numberOf(this.valueOf(item));
+    const isSignedParam = /^[+-]\$/.test(item);
+    const number = numberOf(this.valueOf(isSignedParam ? item.slice(1) : item));
     if (Number.isNaN(number)) throw this.error('expected a number');
-    return number;
+    return isSignedParam && item[0] === '-' ? -number : number;
   }
 }

@@ -109,11 +109,17 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
     ],
   ])('%s', (options, expected) => expect(marked(LONG, 'fox|dog', options)).toBe(expected));
 
-  test('a summary joins lines, repeats nothing, and is the beginning of a text without matches', () => {
+  test('a summary joins lines and repeats nothing', () => {
     expect(marked('The quick \n fox.', 'fox', 'SUMMARIZE')).toBe('The quick fox.... ');
     const twice = `fox ${w(10, 20)} fox`;
     expect(marked(twice, 'fox', 'SUMMARIZE SEPARATOR |')).toBe(`fox ${w(10, 20)}|fox|`);
-    expect(marked(LONG, '*', 'SUMMARIZE LEN 2')).toBe('w0 w1 w2 w3');
+  });
+
+  test('the summary of a text without matches is its beginning, as long as all fragments together', () => {
+    expect(marked(w(100, 200), '*', 'SUMMARIZE')).toBe(w(100, 173));
+    expect(marked(LONG, '*', 'SUMMARIZE LEN 2 FRAGS 1')).toBe(w(0, 6));
+    expect(marked('汉'.repeat(200), '*', 'SUMMARIZE')).toBe('汉'.repeat(121));
+    expect(marked(`字 ${'汉'.repeat(200)}`, '*', 'SUMMARIZE')).toBe(`字 ${'汉'.repeat(120)}`);
   });
 
   test('only the chosen TEXT fields change, under the names that they have in the reply', () => {

@@ -97,7 +97,7 @@ describe('queries', () => {
     expect(server.keys('%%%word%%% '.repeat(2000))).toMatch(/at most 128 patterns/);
     const long = ['PARAMS', 2, 'p', 'A'.repeat(2 ** 20), 'DIALECT', 2];
     expect(server.keys('$p', ...long)).toEqual([]);
-    for (const query of ['$p '.repeat(4000), `@tags:{${'$p|'.repeat(30_000)}a}`])
+    for (const query of ['$p '.repeat(4000), `@tags:{${'$p|'.repeat(30_000)}a}`, `@tags:{${'$p '.repeat(4000)}}`])
       expect(server.keys(query, ...long)).toMatch(/used too often/);
     const vectors = Array.from({ length: 600 }, (_, n) => `v AS v${n} VECTOR FLAT 6 TYPE FLOAT32 DIM 65536`);
     expect(server.line(`FT.CREATE x SCHEMA ${vectors.map((one) => `${one} DISTANCE_METRIC L2`).join(' ')}`)).toMatch(

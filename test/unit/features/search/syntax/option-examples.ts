@@ -115,6 +115,7 @@ export const DOCUMENTS: Section = {
   },
   examples: [
     ['$.a AS a TEXT', '{"a":"x"}', '@a:x', '1 d ($ {"a":"x"})', ''],
+    ['$a.b AS a TEXT', '{"a":{"b":"x"}}', '@a:x RETURN 2 $a $*', '1 d ($a {"b":"x"} $* {"b":"x"})', '`$a` means `$.a`'],
     [
       '$.a AS a TEXT',
       '{"a":["x","y",null]}',

@@ -2,7 +2,7 @@
 import type { SearchServer } from '../search-server.ts';
 import { replyText, runLines, type Section, SYNTAX, UNSUPPORTED, wordsOf } from './examples.ts';
 
-const PARAMS = 'PARAMS 10 word shoe tag e-bike n 80 pattern sh?e v <1,0>';
+const PARAMS = 'PARAMS 14 word shoe tag e-bike new new escaped "new\\ york" n 80 pattern sh?e v <1,0>';
 const OLD = /needs DIALECT 2/;
 
 function hitsOf(server: SearchServer, index: string, query: string, dialect: number): string {
@@ -87,6 +87,9 @@ export const TAGS: Section = {
     ['@tags:{e-bike}', '1', '1', 'only `$ { } \\ | *` need it; Redis asks for it with other punctuation too'],
     ['@tags:{"e-bike"}', '1', '1', 'in quotes nothing does'],
     ['@tags:{$tag}', '1', '1', 'nor in a parameter'],
+    ['@tags:{$escaped}', '2', '2', 'in a parameter, a backslash escapes only punctuation and white space'],
+    ['@tags:{$new york | $tag}', '1 2', '1 2', 'a parameter can stand for each word of a tag'],
+    ['@tags:{$new*}', '2', '2', ''],
     ['@tags:{new\\ y*}', '2', '2', 'a prefix'],
     ['@tags:{*ort | *ppl*}', '1 2', '1 2', 'a suffix, an infix'],
     ["@tags:{w'AP*e'}", OLD, '2', 'a pattern'],
@@ -107,6 +110,7 @@ export const NUMBERS: Section = {
     ['@price:[9.5 80]', '1 2', '1 2', 'a range'],
     ['@price:[(9.5 +inf]', '1', '1', 'without its bound'],
     ['@price:[-inf ($n]', '2 3', '2 3', ''],
+    ['@price:[-$n +$n]', '1 2 3', '1 2 3', ''],
     ['-@price:[80 80]', '2 3', '2 3', ''],
     ['@price:[80]', SYNTAX, '1', ''],
     ['@price==80', SYNTAX, '1', ''],
@@ -157,6 +161,8 @@ export const TOKENS: Section = {
     ['TEXT', 'hello_world', 'hello', 'no', 'an underscore does not'],
     ['TEXT', 'hello\\-world', 'hello\\-world', 'yes', 'nor does what follows a backslash'],
     ['TEXT', 'hello\\-world', 'hello', 'no', ''],
+    ['TEXT', 'new\\ york', '$escaped', 'yes', 'the same in a parameter'],
+    ['TEXT', 'new\\ yorker', '$escaped*', 'yes', ''],
     ['TEXT', 'pi 3\\.14', '3.14', 'yes', ''],
     ['TEXT', 'pi 3.14', '3.14', 'no', 'the document has the words `3` and `14`'],
     ['TEXT', 'ÄPFEL', 'äpfel', 'yes', 'case does not count'],
@@ -169,6 +175,8 @@ export const TOKENS: Section = {
     ['TEXT WITHSUFFIXTRIE', 'hired', '*red', 'yes', 'suffixes work the same without it'],
     ['TAG', 'a, B c ,d', '@f:{b c}', 'yes', 'commas separate tags, and spaces at their ends are cut'],
     ['TAG', 'the runs', '@f:{the run}', 'no', 'tags have no stems and no stop words'],
+    ['TAG', 'new shoe', '@f:{$new $word}', 'yes', ''],
+    ['TAG', 'a $new', '@f:{a \\$new}', 'yes', ''],
     ['TAG SEPARATOR ;', 'a,b;c', '@f:{a\\,b}', 'yes', ''],
     ['TAG CASESENSITIVE', 'Oslo', "@f:{oslo | w'o*'}", 'no', ''],
     ['TAG INDEXEMPTY', 'a,,b', '@f:{""}', 'yes', ''],

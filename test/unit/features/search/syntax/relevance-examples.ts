@@ -45,7 +45,7 @@ export const MARKS: Section = {
     ['red|-road|the', 'HIGHLIGHT TAGS [ ]', '[Red] running shoes', 'for the road', 'no excluded words or stop words'],
     ['shoe', 'SUMMARIZE', 'Red running shoes...', 'for the road', 'a text without a match keeps its beginning'],
     ['shoe', 'SUMMARIZE FIELDS 1 name FRAGS 1 LEN 0 SEPARATOR /', 'shoes/', 'for the road', ''],
-    ['shoe', 'SUMMARIZE LEN 1 HIGHLIGHT', '<b>shoes</b>...', 'for', 'both'],
+    ['shoe', 'SUMMARIZE FRAGS 1 LEN 1 HIGHLIGHT', '<b>shoes</b>...', 'for the', 'both'],
     ['shoe', 'HIGHLIGHT FIELDS 1 other', /not in schema/, /not in schema/, ''],
   ],
 };
@@ -64,6 +64,8 @@ export const HYBRID: Section = {
   },
   examples: [
     [`${NEAR} LIMIT 0 1`, '(__key 2 __score 0.032522474881)', 'see [Relevance](relevance.md#hybrid-search)'],
+    [`2 ${NEAR} ${KEYS} LIMIT 0 1`, '(__key 2)', 'the number of subqueries is optional'],
+    [`3 ${NEAR}`, /two subqueries/, ''],
     [`${NEAR} KNN 4 K 1 EF_RUNTIME 20 ${KEYS}`, '(__key 1) (__key 2)', ''],
     [`${NEAR} KNN 4 K 1 SHARD_K_RATIO 0.5 ${KEYS}`, '(__key 1) (__key 2)', 'one server finds all `K` itself'],
     [`${NEAR} RANGE 4 RADIUS 2 EPSILON 0.1 ${KEYS}`, '(__key 2) (__key 1)', ''],
