@@ -106,7 +106,7 @@ const BUILDERS: Readonly<Record<string, Builder>> = {
 };
 
 /** Returns the bytes of a FLOAT32 vector. */
-export function randomVector(random: SeededChoice, dimensions: number): string {
+function randomVector(random: SeededChoice, dimensions: number): string {
   const vector = new Float32Array(dimensions).map(() => random.fraction() - 0.5);
   return Buffer.from(vector.buffer).toString('latin1');
 }

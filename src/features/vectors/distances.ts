@@ -1,12 +1,30 @@
 /** Vectors as numbers: how they are read from bytes, and their true distances, in double precision. */
+import { decodeBfloat16, decodeFloat16, encodeBfloat16, encodeFloat16 } from './half-floats.ts';
 
 /** L2 is the squared distance. IP is 1 minus the product, and COSINE is the same for the normalized vectors. */
 export const METRICS = ['COSINE', 'IP', 'L2'] as const;
 export type Metric = (typeof METRICS)[number];
 
 /** The bytes of one number, which is little-endian. */
-export const NUMBER_BYTES = { FLOAT32: 4, FLOAT64: 8 } as const;
+export const NUMBER_BYTES = { FLOAT32: 4, FLOAT64: 8, FLOAT16: 2, BFLOAT16: 2, INT8: 1, UINT8: 1 } as const;
 export type NumberType = keyof typeof NUMBER_BYTES;
+export const NUMBER_TYPES = Object.keys(NUMBER_BYTES) as readonly NumberType[];
+
+interface NumberFormat {
+  readonly View: new (buffer: ArrayBuffer, offset: number, length: number) => NumberArray;
+  /** Converts the elements of the view, if they are raw bits. */
+  readonly codec?: { encode(number: number): number; decode(bits: number): number };
+}
+type NumberArray = Float32Array | Float64Array | Uint16Array | Int8Array | Uint8Array;
+
+const FORMATS: Readonly<Record<NumberType, NumberFormat>> = {
+  FLOAT32: { View: Float32Array },
+  FLOAT64: { View: Float64Array },
+  FLOAT16: { View: Uint16Array, codec: { encode: encodeFloat16, decode: decodeFloat16 } },
+  BFLOAT16: { View: Uint16Array, codec: { encode: encodeBfloat16, decode: decodeBfloat16 } },
+  INT8: { View: Int8Array },
+  UINT8: { View: Uint8Array },
+};
 
 export const MAX_DIMENSIONS = 65536;
 
@@ -29,9 +47,31 @@ export function readVector(buf: Buffer, start: number, type: NumberType, vector:
   const bytes = count * NUMBER_BYTES[type];
   if (copied.length < bytes) copied = Buffer.allocUnsafeSlow(bytes);
   buf.copy(copied, 0, start, start + bytes);
-  vector.set(new (type === 'FLOAT32' ? Float32Array : Float64Array)(copied.buffer as ArrayBuffer, 0, count));
+  const { View, codec } = FORMATS[type];
+  vector.set(new View(copied.buffer as ArrayBuffer, 0, count));
+  if (codec !== undefined) for (let i = 0; i < count; i++) vector[i] = codec.decode(vector[i]);
   for (let i = 0; i < count; i++) if (!Number.isFinite(vector[i])) return false;
   return true;
+}
+
+/** Writes numbers that `roundToType` has returned to buf[start], which must be aligned for the type. */
+export function writeVector(buf: Buffer, start: number, type: NumberType, vector: Float64Array): void {
+  const { View, codec } = FORMATS[type];
+  const view = new View(buf.buffer as ArrayBuffer, buf.byteOffset + start, vector.length);
+  if (codec === undefined) view.set(vector);
+  else for (let i = 0; i < vector.length; i++) view[i] = codec.encode(vector[i]);
+}
+
+/**
+ * Returns the nearest value of a type. The result is not finite if the number is out of range, or is a fraction for an
+ * integer type.
+ */
+export function roundToType(type: NumberType, number: number): number {
+  if (type === 'FLOAT32') return Math.fround(number);
+  if (type === 'INT8') return (number << 24) >> 24 === number ? number : Number.NaN;
+  if (type === 'UINT8') return (number & 255) === number ? number : Number.NaN;
+  const { codec } = FORMATS[type];
+  return codec === undefined || Number.isNaN(number) ? number : codec.decode(codec.encode(number));
 }
 
 /** Returns the dot product. `b` must be at least as long as `a`. */

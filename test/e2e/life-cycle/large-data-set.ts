@@ -1,6 +1,13 @@
 /** Writes a large data set with every data type and every kind of index, and reads a fingerprint of it. */
 import type { FieldType } from '../../../src/features/search/definitions/schema.ts';
-import { FAR_FUTURE_MS, MixedValues, randomVector, TYPE_NAMES, type Words } from '../../support/mixed-values.ts';
+import {
+  NUMBER_BYTES,
+  NUMBER_TYPES,
+  type NumberType,
+  roundToType,
+  writeVector,
+} from '../../../src/features/vectors/distances.ts';
+import { FAR_FUTURE_MS, MixedValues, TYPE_NAMES, type Words } from '../../support/mixed-values.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 
@@ -27,17 +34,40 @@ interface IndexedField {
   readonly query: string;
 }
 
-const VECTOR_OPTIONS = [6, 'TYPE', 'FLOAT32', 'DIM', DIMENSIONS, 'DISTANCE_METRIC', 'L2'];
-/** The compiler demands an entry for each field type. */
-const FIELDS: Record<Lowercase<FieldType> | 'graph', IndexedField> = {
+/** Returns a FLAT and an HNSW field for a number type. The query parameter has the name of the type. */
+function vectorFields(type: NumberType): [string, IndexedField][] {
+  const options = [6, 'TYPE', type, 'DIM', DIMENSIONS, 'DISTANCE_METRIC', 'L2'];
+  const field = (algorithm: string, filter: string): [string, IndexedField] => [
+    `${algorithm}_${type}`,
+    { type: 'VECTOR', options: [algorithm, ...options], query: `${filter}=>[KNN 10 @${algorithm}_${type} $${type}]` },
+  ];
+  // The narrow filter makes the result exact, however far the HNSW graph has been built.
+  return [field('FLAT', '*'), field('HNSW', '@numeric:[0 40]')];
+}
+
+/** Returns a random vector as JSON numbers and as latin1 bytes. */
+function randomVector(random: MixedValues, type: NumberType): { numbers: number[]; blob: string } {
+  const divisor = type.includes('INT') ? 1 : 1000;
+  const min = type === 'UINT8' ? 0 : -128;
+  const numbers = Array.from({ length: DIMENSIONS }, () => random.between(min, min + 255) / divisor);
+  const bytes = Buffer.alloc(DIMENSIONS * NUMBER_BYTES[type]);
+  writeVector(
+    bytes,
+    0,
+    type,
+    Float64Array.from(numbers, (number) => roundToType(type, number)),
+  );
+  return { numbers, blob: bytes.toString('latin1') };
+}
+
+/** The compiler demands an entry for each other field type. */
+const SCALAR_FIELDS: Record<Lowercase<Exclude<FieldType, 'VECTOR'>>, IndexedField> = {
   text: { type: 'TEXT', query: '@text:word7' },
   tag: { type: 'TAG', query: '@tag:{tag3}' },
   numeric: { type: 'NUMERIC', query: '@numeric:[10 +inf]' },
   geo: { type: 'GEO', query: '@geo:[10 50 60 km]' },
-  vector: { type: 'VECTOR', options: ['FLAT', ...VECTOR_OPTIONS], query: '*=>[KNN 10 @vector $v]' },
-  // The narrow filter makes the result exact, however far the HNSW graph has been built.
-  graph: { type: 'VECTOR', options: ['HNSW', ...VECTOR_OPTIONS], query: '@numeric:[0 40]=>[KNN 10 @graph $v]' },
 };
+const FIELDS = { ...SCALAR_FIELDS, ...Object.fromEntries(NUMBER_TYPES.flatMap(vectorFields)) };
 const INDEXES = ['HASH', 'JSON'];
 
 export class LargeDataSet {
@@ -75,8 +105,8 @@ export class LargeDataSet {
   /** Returns replies that are equal for two servers if their data and indexes are equal. */
   async fingerprint(client: RespClient) {
     const keyspace = String(await client.must('INFO', 'keyspace'));
-    const vector = randomVector(new MixedValues(0), DIMENSIONS);
-    const options = ['NOCONTENT', 'SORTBY', 'numeric', 'DESC', 'PARAMS', 2, 'v', vector, 'DIALECT', 2];
+    const params = NUMBER_TYPES.flatMap((type) => [type, randomVector(new MixedValues(0), type).blob]);
+    const options = ['NOCONTENT', 'SORTBY', 'numeric', 'DESC', 'PARAMS', params.length, ...params, 'DIALECT', 2];
     const searches = INDEXES.flatMap((index) =>
       Object.values(FIELDS).map(({ query }) => ['FT.SEARCH', index, query, ...options]),
     );
@@ -117,11 +147,15 @@ export class LargeDataSet {
       const n = this.documents++;
       const geo = `${10 + random.fraction()},${50 + random.fraction()}`;
       const fields = { text: `word${n % 11} other${n % 1009}`, tag: `tag${n % 7}`, numeric: n, geo };
-      const blob = randomVector(random, DIMENSIONS);
-      const vector = Array.from({ length: DIMENSIONS }, () => random.between(-500, 500) / 1000);
+      const hash: Record<string, string | number> = { ...fields };
+      const json: Record<string, unknown> = { ...fields };
+      for (const type of NUMBER_TYPES) {
+        const { numbers, blob } = randomVector(random, type);
+        for (const [name] of vectorFields(type)) [hash[name], json[name]] = [blob, numbers];
+      }
       yield ['MULTI'];
-      yield ['HSET', `indexed:HASH:${n}`, ...Object.entries({ ...fields, vector: blob, graph: blob }).flat()];
-      yield ['JSON.SET', `indexed:JSON:${n}`, '$', JSON.stringify({ ...fields, vector, graph: vector })];
+      yield ['HSET', `indexed:HASH:${n}`, ...Object.entries(hash).flat()];
+      yield ['JSON.SET', `indexed:JSON:${n}`, '$', JSON.stringify(json)];
       yield ['EXEC'];
     }
   }

@@ -4,7 +4,7 @@ import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
 import { heldPath, parsePath } from '../../json/path/parse-path.ts';
 import { isSingular, type Path } from '../../json/path/path-syntax.ts';
-import { MAX_DIMENSIONS, METRICS, type Metric, type NumberType } from '../../vectors/distances.ts';
+import { MAX_DIMENSIONS, METRICS, type Metric, NUMBER_TYPES, type NumberType } from '../../vectors/distances.ts';
 import type { GraphOptions } from '../../vectors/graph-layout.ts';
 import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
@@ -228,8 +228,7 @@ function readVectorOptions(words: Words): VectorOptions {
   let dimensions = -1;
   const tuning: Record<string, number> = { ...GRAPH_ATTRIBUTES };
   while (!attributes.isDone) {
-    if (attributes.takes('TYPE'))
-      numberType = attributes.choice<NumberType>('vector similarity TYPE', ['FLOAT32', 'FLOAT64']);
+    if (attributes.takes('TYPE')) numberType = attributes.choice('vector similarity TYPE', NUMBER_TYPES);
     else if (attributes.takes('DIM')) dimensions = attributes.count('vector similarity DIM');
     else if (attributes.takes('DISTANCE_METRIC')) metric = attributes.choice('vector similarity metric', METRICS);
     else {

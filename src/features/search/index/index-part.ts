@@ -17,7 +17,7 @@ import { ERR } from '../../../engine/api/errors.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
-import { NUMBER_BYTES } from '../../vectors/distances.ts';
+import { NUMBER_BYTES, writeVector } from '../../vectors/distances.ts';
 import { MAX_LINKS } from '../../vectors/graph-layout.ts';
 import { VectorRows } from '../../vectors/vector-rows.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
@@ -573,9 +573,7 @@ export class IndexPart {
     const { tools } = this;
     const { numberType } = field.vector!;
     const block = tools.arena.allocate(vector.length * NUMBER_BYTES[numberType]);
-    const { buffer, byteOffset } = tools.bufferOf(block);
-    const Numbers = numberType === 'FLOAT32' ? Float32Array : Float64Array;
-    new Numbers(buffer as ArrayBuffer, byteOffset + tools.startOf(block), vector.length).set(vector);
+    writeVector(tools.bufferOf(block), tools.startOf(block), numberType, vector);
     return block;
   }
 

@@ -12,7 +12,7 @@ import { allMatches } from '../../json/path/select-values.ts';
 import { TYPE_JSON } from '../../json/store/documents.ts';
 import { ByteCount, type JsonValue } from '../../json/store/json-value.ts';
 import { openDocument } from '../../json/stored-documents.ts';
-import { NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
+import { NUMBER_BYTES, readVector, roundToType } from '../../vectors/distances.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
 
@@ -215,16 +215,18 @@ export class KeyReader {
 }
 
 function noVector({ name, vector }: Field): BadValue {
-  return new BadValue(`The field ${name} is no vector of ${vector!.dimensions} finite numbers`);
+  return new BadValue(
+    `The field ${name} is no vector of ${vector!.dimensions} finite numbers of type ${vector!.numberType}`,
+  );
 }
 
 /** Fills `out` from a JSON array, or from a list of numbers. */
 function readJsonVector(field: Field, numbers: JsonValue | JsonValue[], out: Float64Array): void {
-  const isFloat32 = field.vector!.numberType === 'FLOAT32';
+  const { numberType } = field.vector!;
   let count = 0;
   const add = (value: JsonValue): void => {
     const number = value.isNumber && count < out.length ? Number(scalarText(value)) : Number.NaN;
-    out[count] = isFloat32 ? Math.fround(number) : number;
+    out[count] = roundToType(numberType, number);
     if (!Number.isFinite(out[count++])) throw noVector(field);
   };
   if (Array.isArray(numbers)) numbers.forEach(add);

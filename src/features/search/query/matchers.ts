@@ -125,7 +125,7 @@ export class Binder {
     return this.ofTerms([...spelled, ...dictionary.withStem(root, stem, language)], counts);
   }
 
-  /** Returns the distance of a document's nearest vector, with the precision of its field, or NaN if it has none. */
+  /** Returns the distance of a document's nearest vector, or NaN without one. It is a float32 except for FLOAT64. */
   distanceOf(doc: number, query: VectorQuery): number {
     const { field, vector } = query;
     const { numberType, metric } = field.vector!;
@@ -133,7 +133,7 @@ export class Binder {
     let exact = Number.NaN;
     if (this.part.index.isJson) exact = this.distanceOfCopies(doc, query);
     else if (this.reading(doc, (reader) => reader.vector(field, scratch))) exact = distance(metric, vector, scratch);
-    return numberType === 'FLOAT32' ? Math.fround(exact) : exact;
+    return numberType === 'FLOAT64' ? exact : Math.fround(exact);
   }
 
   private distanceOfCopies(doc: number, { field, vector }: VectorQuery): number {
