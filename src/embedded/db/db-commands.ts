@@ -361,6 +361,28 @@ export type FtSearchOptions = {
     | Readonly<Record<string, Value>>;
   dialect?: Integer;
 };
+export type FtExplainOptions = {
+  verbatim?: boolean;
+  nostopwords?: boolean;
+  language?: Value;
+  scorer?: Value;
+  timeout?: Integer;
+  params?:
+    | Iterable<readonly [name: Value, value: Value] | { name: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+  dialect?: Integer;
+};
+export type FtExplaincliOptions = {
+  verbatim?: boolean;
+  nostopwords?: boolean;
+  language?: Value;
+  scorer?: Value;
+  timeout?: Integer;
+  params?:
+    | Iterable<readonly [name: Value, value: Value] | { name: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+  dialect?: Integer;
+};
 export type FtAggregateOptions = {
   addscores?: boolean;
   withcount?: boolean;
@@ -2282,6 +2304,10 @@ export interface Commands<S, F extends Form> {
     query: Value,
     options?: FtSearchOptions,
   ): Result<S, F, SearchResult<S, T>>;
+  /** FT.EXPLAIN: Shows how a query is parsed. Takes O(N) for N parts of the query. */
+  ftExplain(index: Value, query: Value, options?: FtExplainOptions): Result<S, F, Reply<S>>;
+  /** FT.EXPLAINCLI: Shows how a query is parsed, as an array of lines. Takes O(N) for N parts of the query. */
+  ftExplaincli(index: Value, query: Value, options?: FtExplaincliOptions): Result<S, F, Reply<S>>;
   /** FT.INFO: Describes an index. Takes O(N) for N documents, in steps. */
   ftInfo(index: Value): Result<
     S,

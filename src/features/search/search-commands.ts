@@ -16,6 +16,7 @@ import { cursorDel, cursorRead } from './aggregate/cursor-commands.ts';
 import { CURSOR_SHARD } from './aggregate/cursors.ts';
 import { ftAggregate } from './aggregate/ft-aggregate.ts';
 import { ftConfigGet, ftConfigSet } from './commands/ft-config.ts';
+import { ftExplain, ftExplaincli } from './commands/ft-explain.ts';
 import { ftInfo, ftTagvals } from './commands/ft-info.ts';
 import { ftSearch } from './commands/ft-search.ts';
 import {
@@ -35,6 +36,7 @@ import { type QueryCommand, queryHandlers } from './search-call.ts';
 import {
   AGGREGATE_ARGUMENTS,
   CREATE_ARGUMENTS,
+  EXPLAIN_ARGUMENTS,
   FIELDS,
   HYBRID_ARGUMENTS,
   INDEX,
@@ -147,6 +149,10 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
     run: replyingErrors(ftList),
   }),
   query('ft.search', -3, ftSearch, 'Returns the documents that match a query.', SEARCH_ARGUMENTS),
+  ...[
+    query('ft.explain', -3, ftExplain, 'Shows how a query is parsed.', EXPLAIN_ARGUMENTS),
+    query('ft.explaincli', -3, ftExplaincli, 'Shows how a query is parsed, as an array of lines.', EXPLAIN_ARGUMENTS),
+  ].map((spec) => ({ ...spec, complexity: 'O(N) for N parts of the query' })),
   query('ft.info', 2, ftInfo, 'Describes an index.', [INDEX], (index) => `Unknown index name: ${index} not found`),
   query(
     'ft.aggregate',

@@ -26,7 +26,7 @@ export const SEARCH: Feature = {
   missingCommands: [
     [/^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/, 'only the servers of Redis send this to each other'],
     [
-      /^ft\.(drop|add|m?get|del|profile|explain(cli)?|spellcheck|dict(add|del|dump)|syn(add|update|dump))$/,
+      /^ft\.(drop|add|m?get|del|profile|spellcheck|dict(add|del|dump)|syn(add|update|dump))$/,
       'Skein does not have this part of search',
     ],
   ],

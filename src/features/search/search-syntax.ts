@@ -65,6 +65,8 @@ const QUERY_OPTIONS = [
   option('DIALECT', integer('dialect')),
 ];
 
+export const EXPLAIN_ARGUMENTS = [INDEX, text('query'), ...QUERY_OPTIONS];
+
 const MARKED_FIELDS = list('FIELDS', 'marked');
 const SUMMARY = [
   option('FRAGS', integer('frags')),

@@ -13,7 +13,7 @@ const CATEGORIES: [redis: string, added: string, commands: string][] = [
   ['search admin slow', 'read', 'ft._list'],
   ['search admin', 'slow', 'ft.config|get ft.config|help'],
   ['search admin', 'slow dangerous', 'ft.config|set'],
-  ['search', 'read slow', 'ft.info'],
+  ['search', 'read slow', 'ft.info ft.explain ft.explaincli'],
   ['search read', 'slow', 'ft.search ft.aggregate ft.hybrid ft.cursor|read ft.cursor|del ft.sugget ft.suglen'],
   ['search write', 'slow', 'ft.sugadd ft.sugdel'],
   ['json read', 'slow', 'json.get json.mget json.type json.strlen json.arrlen json.objlen json.objkeys json.resp'],

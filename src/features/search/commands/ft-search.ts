@@ -16,7 +16,8 @@ const MISSING_OPTIONS = ['SLOP', 'INORDER', 'EXPANDER', 'EXPLAINSCORE', 'PAYLOAD
 const WORK_PER_HIT = 512;
 const WORK_PER_FIELD = 64;
 
-class SearchRequest extends QueryOptions {
+/** The options behind the query. The constructor takes all remaining words of the call, and throws SearchError. */
+export class SearchRequest extends QueryOptions {
   hasContent = true;
   withScores = false;
   withSortKeys = false;

@@ -430,7 +430,7 @@ class QueryParser {
     const vector = new Float64Array(dimensions);
     if (!readVector(Buffer.from(blob, 'latin1'), 0, numberType, vector))
       throw new SearchError(`${start} is not finite`);
-    return { field, vector, distanceName: null };
+    return { field, vector, parameter: item, distanceName: null };
   }
 
   private addVector<One extends VectorQuery>(one: One): One {

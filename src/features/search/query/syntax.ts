@@ -22,11 +22,14 @@ export interface PatternNode {
   readonly fits: (text: string) => boolean;
   /** See WordPattern. */
   readonly passes?: number;
+  readonly notation: string;
 }
 
 export interface VectorQuery {
   readonly field: Field;
   readonly vector: Float64Array;
+  /** The parameter that has the vector, with its `$`. */
+  readonly parameter: string;
   /** The name of the distance in replies, or null. */
   distanceName: string | null;
   /** What the query says for EF_RUNTIME, BATCH_SIZE and EPSILON, and whether it wants a scan. */

@@ -8,6 +8,8 @@ export interface WordPattern {
   readonly fits: (text: string) => boolean;
   /** How often `fits` may compare each letter of a word, if that depends on the pattern. */
   readonly passes?: number;
+  /** The pattern as FT.EXPLAIN shows it. */
+  readonly notation: string;
 }
 
 /** Longer words fit no fuzzy pattern, so that one test takes little time. */
@@ -22,8 +24,9 @@ function lettersOf(text: string): ArrayLike<string> {
 
 /** Returns the pattern for `part*`, `*part` or `*part*`. */
 export function affixPattern(part: string, isOpenBefore: boolean, isOpenBehind: boolean): WordPattern {
-  if (!isOpenBefore) return { prefix: part, fits: (text) => text.startsWith(part) };
-  return { prefix: '', fits: isOpenBehind ? (text) => text.includes(part) : (text) => text.endsWith(part) };
+  if (!isOpenBefore) return { prefix: part, fits: (text) => text.startsWith(part), notation: `PREFIX{${part}*}` };
+  if (!isOpenBehind) return { prefix: '', fits: (text) => text.endsWith(part), notation: `SUFFIX{*${part}}` };
+  return { prefix: '', fits: (text) => text.includes(part), notation: `INFIX{*${part}*}` };
 }
 
 const ANY_LETTER = 0;
@@ -57,7 +60,8 @@ export function wildcardPattern(pattern: string): WordPattern {
     while (parts[part] === ANY_LETTERS) part++;
     return part === parts.length;
   };
-  return { prefix: unescaped(/^(?:[^*?\\]|\\.)*/s.exec(pattern)![0]), fits, passes: parts.length };
+  const prefix = unescaped(/^(?:[^*?\\]|\\.)*/s.exec(pattern)![0]);
+  return { prefix, fits, passes: parts.length, notation: `WILDCARD{${pattern}}` };
 }
 
 /**
@@ -65,7 +69,8 @@ export function wildcardPattern(pattern: string): WordPattern {
  * `word`.
  */
 export function fuzzyPattern(word: string, edits: number): WordPattern {
-  if (word.length > 2 * MAX_COMPARED_BYTES) return { prefix: '', fits: () => false };
+  const notation = `FUZZY{${word}}`;
+  if (word.length > 2 * MAX_COMPARED_BYTES) return { prefix: '', fits: () => false, notation };
   const wanted = lettersOf(word);
   const row = new Array<number>(wanted.length + 1).fill(0);
   const fits = (text: string): boolean => {
@@ -86,5 +91,5 @@ export function fuzzyPattern(word: string, edits: number): WordPattern {
     }
     return row[wanted.length] <= edits;
   };
-  return { prefix: '', fits };
+  return { prefix: '', fits, notation };
 }

@@ -118,7 +118,7 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
   fcall: ITS_SCRIPT,
   fcall_ro: ITS_SCRIPT,
   ...Object.fromEntries(
-    'create alter dropindex aliasadd aliasupdate aliasdel _list search info tagvals aggregate hybrid cursor'
+    'create alter dropindex aliasadd aliasupdate aliasdel _list search explain explaincli info tagvals aggregate hybrid cursor'
       .split(' ')
       .map((name) => [`ft.${name}`, 'needs an index, and works in steps: bench/features/search.ts']),
   ),
