@@ -69,7 +69,23 @@ function rowsAgree(ours: Row, theirs: Row): boolean {
 const sortKeysOf = (reply: Reply[]): Reply[] => reply.filter((_, i) => i % 3 === 2);
 
 /** Returns null if the reply agrees with the answer, or else the kind of the difference. */
-export function differenceOf({ command, reply: recorded }: Answer, reply: Reply): string | null {
+export function differenceOf(answer: Answer, reply: Reply): string | null {
+  const kind = firstDifference(answer, reply);
+  const quotientAt = answer.command.findIndex((word) => /^\S+\/\S+$/.test(word));
+  if (kind !== 'other rows' || quotientAt < 0) return kind;
+  // The words behind the expression are AS and the name of its result.
+  const name = answer.command[quotientAt + 2];
+  const withoutInfinity = (rows: Reply[]): Reply[] =>
+    rows.map((row) =>
+      Array.isArray(row)
+        ? row.map((item, i) => (row[i - 1] === name && /^-?inf$/.test(`${item}`) ? 'nan' : item))
+        : row,
+    );
+  const recorded = { ...answer, reply: withoutInfinity(answer.reply!) };
+  return firstDifference(recorded, withoutInfinity(reply as Reply[])) ?? 'a division by zero gives inf in place of nan';
+}
+
+function firstDifference({ command, reply: recorded }: Answer, reply: Reply): string | null {
   if (recorded === undefined) return reply instanceof ReplyError ? null : 'only Redis gives an error';
   if (reply instanceof ReplyError) return 'only Skein gives an error';
   const words = command.map((word) => word.toUpperCase());

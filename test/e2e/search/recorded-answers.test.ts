@@ -13,7 +13,14 @@ afterAll(() => servers.removeAll());
 
 describe.runIf(ANSWERS.isThere)(`recorded answers${ANSWERS.note}`, () => {
   test.each([
-    ['aggregate', { agrees: 9556, 'a numeric sort key begins with # in place of $': 36 }],
+    [
+      'aggregate',
+      {
+        agrees: 9524,
+        'a division by zero gives inf in place of nan': 32,
+        'a numeric sort key begins with # in place of $': 36,
+      },
+    ],
     ['text-search', { agrees: 29_988, 'only Redis gives an error': 12 }],
   ])(
     '%s',
