@@ -214,7 +214,8 @@ const SEARCH_RESULTS: [Entry, string][] = [
   [{ withcursor: CURSOR, otherwise: ['AggregateResult<S>', rows] }, 'ft.aggregate'],
   [CURSOR, 'ft.cursor|read'],
   [`{ ${INDEX_FACTS.join('; ')} }`, 'ft.info'],
-  ['S[]', 'ft.tagvals'],
+  ['S[]', 'ft.tagvals ft.explaincli'],
+  ['S', 'ft.explain'],
   [['AggregateResult<S>', mergedRows], 'ft.hybrid'],
   ['number', 'ft.sugadd ft.sugdel ft.suglen'],
   [

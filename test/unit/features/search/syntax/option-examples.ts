@@ -97,7 +97,8 @@ export const CREATE: Section = {
     ],
     [`SCHEMA v VECTOR FLAT 10 TYPE FLOAT32 ${VECTOR} L2 ${SIZES}`, NEAREST, '1 1 (d 4)', 'memory grows without them'],
     [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT64 ${VECTOR} L2`, NEAREST, /expected size \(16\)/, 'it takes 8 bytes a number'],
-    [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT16 ${VECTOR} L2`, '', BAD, 'also `BFLOAT16`, `INT8` and `UINT8`'],
+    [`SCHEMA v VECTOR FLAT 6 TYPE FLOAT16 ${VECTOR} L2`, '', 'OK', 'see [vector types](search.md#vector-types)'],
+    [`SCHEMA v VECTOR FLAT 6 TYPE INT32 ${VECTOR} L2`, '', BAD, ''],
     [`SCHEMA v VECTOR SVS-VAMANA 6 TYPE FLOAT32 ${VECTOR} L2`, '', BAD, ''],
     ['SCHEMA name TEXT', 'FT.ALTER j SCHEMA ADD city TAG ; FT.SEARCH j @city:{rome} NOCONTENT', '1 3', ''],
     ['SCHEMA name TEXT', 'FT.ALTER j SKIPINITIALSCAN SCHEMA ADD city TAG', UNSUPPORTED, ''],
@@ -115,6 +116,7 @@ export const DOCUMENTS: Section = {
   },
   examples: [
     ['$.a AS a TEXT', '{"a":"x"}', '@a:x', '1 d ($ {"a":"x"})', ''],
+    ['$a.b AS a TEXT', '{"a":{"b":"x"}}', '@a:x RETURN 2 $a $*', '1 d ($a {"b":"x"} $* {"b":"x"})', '`$a` means `$.a`'],
     [
       '$.a AS a TEXT',
       '{"a":["x","y",null]}',
