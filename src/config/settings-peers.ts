@@ -42,7 +42,6 @@ const IGNORED = [
     LONG_MAX,
     'Damaged bytes at the end of an append-only file that a start may cut off. Skein leaves that to `skein check`.',
   ),
-  choice('rdb-version-check', ['strict', 'relaxed'], 'strict', 'Whether to try snapshots of unknown versions.'),
   yesNo('dual-channel-replication-enabled', 'no', 'Send the snapshot to a replica on a second connection.'),
   size('replica-full-sync-buffer-limit', '0', 0, LONG_MAX, 'Changes that a replica keeps while it loads a snapshot.'),
   integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Milliseconds for CLUSTER FAILOVER. Skein takes 5000.'),

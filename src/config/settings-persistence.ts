@@ -35,6 +35,13 @@ export const PERSISTENCE_SETTINGS = [
     atStart: true,
     implemented: true,
   }),
+  choice(
+    'rdb-version-check',
+    ['strict', 'relaxed'],
+    'relaxed',
+    'What happens to snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict refuses them.',
+    { implemented: true },
+  ),
   yesNo('rdb-save-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a snapshot.'),
   integer(
     'rdb-key-save-delay',

@@ -246,6 +246,8 @@ export interface ServerSettings {
   rdbcompression?: boolean | 'yes' | 'no';
   /** Write a checksum to snapshots, and check it when snapshots or Redis files are loaded. Default: yes. */
   rdbchecksum?: boolean | 'yes' | 'no';
+  /** What happens to snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict refuses them. Default: relaxed. */
+  'rdb-version-check'?: 'strict' | 'relaxed';
   /** Refuse writes after a failed snapshot. Default: yes. */
   'stop-writes-on-bgsave-error'?: boolean | 'yes' | 'no';
   /** Keep an append-only file (journal) of all writes. Needs `dir`, which alone turns it on. Default: no. */

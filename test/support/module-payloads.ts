@@ -15,10 +15,14 @@ export function joined(...parts: (string | Buffer)[]): Buffer {
 
 /** Returns a payload of these parts, with a version and a checksum. */
 export function sealed(...parts: (string | Buffer)[]): Buffer {
-  const body = joined(...parts);
+  return sealedAs(VERSION, joined(...parts));
+}
+
+/** Returns a payload of this RDB version. */
+export function sealedAs(version: number, body: Buffer): Buffer {
   const out = new RdbWriter();
   out.raw(body, 0, body.length);
-  out.sealPayload(0, VERSION);
+  out.sealPayload(0, version);
   return Buffer.from(out.buf.subarray(0, out.pos));
 }
 

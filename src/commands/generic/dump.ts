@@ -2,7 +2,7 @@
 
 import { NEVER_FITS } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { dumpDialect } from '../../engine/api/dump-dialect.ts';
+import { dumpDialect, refusesRdbVersion } from '../../engine/api/dump-dialect.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
 import { reservePayloadRecord } from '../../engine/api/long-records.ts';
@@ -16,6 +16,7 @@ import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { setUsage } from '../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import {
+  hasNoChecksum,
   hasPayloadForm,
   isLossyIn,
   isWholePayload,
@@ -24,7 +25,8 @@ import {
   payloadType,
   payloadVersion,
 } from '../../storage/keyspace/rdb/rdb-payload.ts';
-import { RDB_VERSION } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { isNewerRdbVersion, RDB_VERSION, rdbVersionName } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { UnknownRdbError } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
 import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 
@@ -100,6 +102,8 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const start = args.starts[3];
   const end = args.ends[3];
   if (!hasPayloadForm(args.buf, start, end)) return reply.error(BAD_PAYLOAD);
+  const version = payloadVersion(args.buf, end);
+  if (refusesRdbVersion(ctx, version)) return reply.error(BAD_PAYLOAD);
   const isWhole = ctx.build?.isWhole ?? isWholePayload(args.buf, start, end);
   if (!isWhole && !ctx.skipsChecksums) return reply.error(BAD_PAYLOAD);
   const ks = ctx.space(1);
@@ -112,7 +116,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (outcome === READ.outOfMemory) return reply.error(ERR.OOM);
   if (outcome !== READ.ok || reader.pos !== reader.end) {
     value.drop();
-    return reply.error(BAD_FORMAT);
+    return reply.error(formatError(value, version));
   }
   // A payload may be compressed, so its length says nothing.
   const maxBytes = ctx.budget.maxValueBytes(ks);
@@ -131,8 +135,8 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
     return reply.ok();
   }
   // A payload with a wrong checksum (DEBUG allows it) could not be loaded again, and Redis 7.0 could not load one of a
-  // newer version.
-  const recordsValue = !isWhole || payloadVersion(args.buf, end) > RDB_VERSION;
+  // newer version or without a checksum.
+  const recordsValue = !isWhole || version > RDB_VERSION || hasNoChecksum(args.buf, end);
   if (recordsValue && !reservePayloadRecord(ctx, ks, 1, bytesOf(ks, value, reader), reply)) return value.drop();
   const oldType = replacedType(ks, old);
   if (old !== 0) ks.remove(ctx.db, old);
@@ -143,6 +147,12 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   if (recordsValue) ctx.effectValue(1);
   else journalRestored(ctx, args, expiry);
   reply.ok();
+}
+
+/** Returns Redis's error for a payload that cannot be read. For a newer RDB version it adds what is unknown. */
+function formatError({ damage }: RdbValueReader, version: number): string {
+  if (!isNewerRdbVersion(version) || !(damage instanceof UnknownRdbError)) return BAD_FORMAT;
+  return `${BAD_FORMAT}: ${rdbVersionName(version)}: ${damage.message}. Copy the key with skein migrate`;
 }
 
 /** Creates key argument 1, which must be absent, and returns its entry. */

@@ -4,6 +4,7 @@
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { refusesRdbVersion } from '../../engine/api/dump-dialect.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import { replyHelp } from '../../engine/api/help-reply.ts';
 import type { Session } from '../../engine/api/session/session.ts';
@@ -13,7 +14,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { readRdbLibrary } from '../../storage/keyspace/rdb/rdb-library.ts';
-import { isPayload, PAYLOAD_TAIL_BYTES } from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { isPayload, PAYLOAD_TAIL_BYTES, payloadVersion } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import { RDB_OPCODE, RDB_VERSION } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { DamagedRdbError, RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
@@ -123,6 +124,7 @@ export function functionRestore(ctx: CommandContext, args: Args, reply: ReplyWri
   }
   // The dump of a server without libraries has no body.
   if (!isPayload(args.buf, args.starts[2], args.ends[2], 0)) return reply.error(BAD_PAYLOAD);
+  if (refusesRdbVersion(ctx, payloadVersion(args.buf, args.ends[2]))) return reply.error(BAD_PAYLOAD);
   const codes = codesIn(args.bytes(2));
   if (codes === null) return reply.error('ERR failed loading functions payload');
   const errorText = restore(ctx, codes, policy);

@@ -9,6 +9,7 @@ import { checkShares, UNSUMMED } from '../../../storage/files/rdb/rdb-input.ts';
 import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
 import type { FileScanRequest } from '../../../storage/files/recovery.ts';
 import type { ScanResult } from '../../../storage/files/scan.ts';
+import { isNewerRdbVersion, rdbVersionName } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { beginShardLoad } from '../../../storage/shard/load-progress.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
@@ -110,6 +111,11 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
     total.skipped += skipped;
     for (const key of emptyKeys) log.line('notice', `${path}: skipping empty key: ${log.userData(key)}`);
   }
+  if (isNewerRdbVersion(total.version))
+    log.line(
+      'warning',
+      `${path}: ${rdbVersionName(total.version)} is newer than this server knows. It was loaded because all its opcodes and types are known`,
+    );
   if (total.modules.length > 0)
     log.line(
       'warning',

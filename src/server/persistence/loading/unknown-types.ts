@@ -31,6 +31,11 @@ export class UnknownTypes {
     return this.settings.flag('skip-unknown-types');
   }
 
+  /** True if the setting rdb-version-check refuses snapshots of newer RDB versions. */
+  get refusesNewerVersions(): boolean {
+    return this.settings.text('rdb-version-check') === 'strict';
+  }
+
   /** Logs a key that the load of an RDB file has left out. */
   readonly markKey = ({ db, key, type }: SkippedKey): void => this.log(db, key, `the unknown type ${type}`);
 

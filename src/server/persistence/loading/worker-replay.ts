@@ -198,6 +198,7 @@ export class WorkerLoader {
       clockMs,
       progress,
       library,
+      refusesNewerVersions: unknownTypes.refusesNewerVersions,
       ...(unknownTypes.areSkipped && { skipKey: unknownTypes.markKey }),
     };
   }

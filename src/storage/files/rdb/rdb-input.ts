@@ -5,7 +5,7 @@
  * Invariant 1: bytes that the reader's registers point to stay in place until the next read; after `heldString` longer.
  */
 
-import { isKnownRdbVersion } from '../../keyspace/rdb/rdb-types.ts';
+import { isValidRdbVersion, rdbVersionName } from '../../keyspace/rdb/rdb-types.ts';
 import { ADVICE_FOR_NEWER_FILES, UnknownRdbError } from '../../keyspace/rdb/rdb-unknown.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { type DamagedRdbError, RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -86,8 +86,8 @@ export abstract class RdbInput extends RdbReader {
     if (signature === null) throw this.damage('wrong signature, it is not an RDB file');
     this.version = signature.version;
     this.isValkey = signature.isValkey;
-    if (isKnownRdbVersion(this.version, this.isValkey)) return;
-    const name = `RDB version ${this.version}${this.isValkey ? ' of Valkey' : ''}`;
+    if (isValidRdbVersion(this.version, this.isValkey)) return;
+    const name = rdbVersionName(this.version, this.isValkey);
     throw new UnknownDataError(this.path, this.offset, `${name} is not known`, ADVICE_FOR_NEWER_FILES);
   }
 

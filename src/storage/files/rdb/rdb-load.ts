@@ -13,8 +13,8 @@ import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../keyspace/entry.ts';
 import { setUsage } from '../../keyspace/key-usage.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
 import { skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
-import { RDB_OPCODE, RDB_TYPE } from '../../keyspace/rdb/rdb-types.ts';
-import { ForeignValueError } from '../../keyspace/rdb/rdb-unknown.ts';
+import { isNewerRdbVersion, RDB_OPCODE, RDB_TYPE, rdbVersionName } from '../../keyspace/rdb/rdb-types.ts';
+import { ADVICE_FOR_STRICT_CHECK, ForeignValueError, UnknownRdbError } from '../../keyspace/rdb/rdb-unknown.ts';
 import { RdbValueReader, READ } from '../../keyspace/rdb/rdb-value-reader.ts';
 import { slotOf } from '../../keyspace/slot.ts';
 import { DamagedRdbError } from '../../types/encodings/rdb-reader.ts';
@@ -71,6 +71,8 @@ export interface RdbLoadDeps {
    * latches. Otherwise the first one ends the load.
    */
   skipKey?: (skipped: SkippedKey) => void;
+  /** If true, a file of a newer RDB version is refused whatever it contains (rdb-version-check strict). */
+  refusesNewerVersions?: boolean;
   /** Called with the number of bytes and entries since the last call, including those of other threads' shards. */
   progress: (bytes: number, entries: number) => void;
 }
@@ -87,6 +89,8 @@ export class FileTooLargeError extends Error {
 }
 
 export interface RdbLoaded {
+  /** The RDB version of the file. */
+  version: number;
   /** The number of keys loaded, and of keys of these shards left out because their expiry time had passed. */
   keys: number;
   expired: number;
@@ -138,9 +142,9 @@ export function* loadSteps(reader: RdbInput, deps: RdbLoadDeps): LoadSteps<RdbLo
       if (isDone) break;
     }
     const { keys, expired, empty, emptyKeys, streamDb } = load;
-    const { shareSum, offset: endOffset } = reader;
+    const { version, shareSum, offset: endOffset } = reader;
     const modules = [...load.modules];
-    return { keys, expired, empty, emptyKeys, skipped, streamDb, modules, shareSum, endOffset };
+    return { version, keys, expired, empty, emptyKeys, skipped, streamDb, modules, shareSum, endOffset };
   } catch (error) {
     if (error instanceof DamagedRdbError) throw reader.located(error);
     throw error;
@@ -192,6 +196,14 @@ class RdbLoad extends RdbWalk {
     this.batchBuf = reader.buf;
     this.batchDb = deps.firstDb ?? 0;
     reader.beforeMove = () => this.holds || this.putAll();
+    // A file reader has read the signature already, a pipe reader has not.
+    this.checkVersion();
+  }
+
+  private checkVersion(): void {
+    const { version } = this.reader;
+    if (this.deps.refusesNewerVersions === true && isNewerRdbVersion(version))
+      throw new UnknownRdbError(`${rdbVersionName(version)} is not known`, ADVICE_FOR_STRICT_CHECK);
   }
 
   /** Reads some entries. Returns true at the end of the file. */
@@ -220,6 +232,7 @@ class RdbLoad extends RdbWalk {
     try {
       if (reader.version !== 0) return this.next();
       reader.readSignature();
+      this.checkVersion();
       return false;
     } catch (error) {
       if (error !== NOT_YET) throw error;

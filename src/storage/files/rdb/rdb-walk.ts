@@ -4,6 +4,7 @@ import { isKnownRdbType } from '../../keyspace/data-type-table.ts';
 import { DEFINITION_AUX } from '../../keyspace/definitions.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY } from '../../keyspace/entry.ts';
 import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
+import { readHashTemplate } from '../../keyspace/rdb/rdb-hash-templates.ts';
 import { readRdbLibrary } from '../../keyspace/rdb/rdb-library.ts';
 import { FIRST_OPCODE, RDB_OPCODE, RDB_TYPE, rdbTypeOf } from '../../keyspace/rdb/rdb-types.ts';
 import {
@@ -139,6 +140,10 @@ export abstract class RdbWalk {
         reader.length();
         reader.length();
         skipModuleParts(reader);
+        return false;
+      case RDB_OPCODE.hashTemplate:
+        if (reader.isValkey) refuseOpcode(code);
+        readHashTemplate(reader);
         return false;
       case RDB_OPCODE.keyMetaOrSlotImport:
         if (reader.isValkey) throw new UnknownRdbError('slots were being moved to the server', ADVICE_FOR_MOVES);

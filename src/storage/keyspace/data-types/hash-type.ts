@@ -8,6 +8,7 @@ import { NO_EXPIRY, TYPE_HASH } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 import type { Dialect } from '../rdb/dialects.ts';
 import { readHashFields, readPairs, readRdbHash } from '../rdb/rdb-hash-reader.ts';
+import { skipTemplateHash, TEMPLATE_FORMS } from '../rdb/rdb-hash-templates.ts';
 import { RdbHashWriter } from '../rdb/rdb-hash-writer.ts';
 import { RDB_TYPE } from '../rdb/rdb-types.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../value-digest.ts';
@@ -27,7 +28,13 @@ const LARGE_FORMS: readonly number[] = [RDB_TYPE.hash, RDB_TYPE.hashWithExpiries
 export const HASH_TYPE: DataType = {
   id: TYPE_HASH,
   name: 'hash',
-  rdbTypes: [...PACKED, ...LARGE_FORMS, RDB_TYPE.hashListpackWithExpiries, RDB_TYPE.hashWithPlainExpiries],
+  rdbTypes: [
+    ...PACKED,
+    ...LARGE_FORMS,
+    ...TEMPLATE_FORMS,
+    RDB_TYPE.hashListpackWithExpiries,
+    RDB_TYPE.hashWithPlainExpiries,
+  ],
   open: (arena, hasher, limits) => new Hashes(arena, hasher, limits),
   writer: hashWriter,
   read(rdbType, from, sink) {
@@ -64,6 +71,7 @@ function hashWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
 }
 
 function skipHash(rdbType: number, from: RdbReader): void {
+  if (TEMPLATE_FORMS.includes(rdbType)) return skipTemplateHash(rdbType, from);
   if (rdbType === RDB_TYPE.hashWithExpiries || rdbType === RDB_TYPE.hashListpackWithExpiries) from.millis();
   if (rdbType === RDB_TYPE.hashListpackWithExpiries || PACKED.includes(rdbType)) return from.skipString();
   const beginsWithExpiry = rdbType === RDB_TYPE.hashWithExpiries || rdbType === RDB_TYPE.hashWithPlainExpiries;

@@ -7,7 +7,7 @@ import { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { ValueSink } from '../data-type.ts';
 import { NO_KEY } from '../key-accounts.ts';
 import type { Keyspace } from '../keyspace.ts';
-import { PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts';
+import { hasNoChecksum, PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts';
 import { RdbValueReader, READ } from './rdb-value-reader.ts';
 
 /** A shorter payload is read at once. */
@@ -35,7 +35,7 @@ export class PayloadBuild {
   /** What makes the value, or null if the payload is that of DUMP. */
   readonly source: ValueSource | null;
   isDone = false;
-  /** True if the checksum is right. If it is not, nothing is read. */
+  /** True if the checksum is right or absent. Otherwise nothing is read. */
   isWhole = false;
   private outcome: number = READ.ok;
   private isTaken = false;
@@ -66,7 +66,7 @@ export class PayloadBuild {
       onPart(at, partEnd);
       yield;
     }
-    this.isWhole = crc.equals(payload, end);
+    this.isWhole = crc.equals(payload, end) || hasNoChecksum(payload, payload.length);
     if (!this.isWhole) return;
     const type = payloadType(payload, 0, payload.length);
     this.outcome = yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);

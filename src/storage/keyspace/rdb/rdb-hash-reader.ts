@@ -10,12 +10,13 @@
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
-import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import type { CompactList } from '../../types/encodings/compact-list.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
 import { MAX_FIELD_BYTES } from '../../types/hashes/hash-fields.ts';
 import type { Keyspace } from '../keyspace.ts';
+import { readTemplateHash, TEMPLATE_FORMS } from './rdb-hash-templates.ts';
+import { checkedListpack } from './rdb-listpack.ts';
 import { NO_VALKEY_EXPIRY, RDB_TYPE } from './rdb-types.ts';
 
 const NO_EXPIRY = 0;
@@ -47,15 +48,22 @@ export function readRdbHash(
     fill(ks, () => readPairs(ks, from, count, rdbType, earliest, reserve));
     return;
   }
+  if (TEMPLATE_FORMS.includes(rdbType)) {
+    hashes.create(1, 0, 0, 0);
+    return fill(ks, () =>
+      readTemplateHash(rdbType, from, ({ sBuf, sStart, sEnd }, buf, start, end) =>
+        add(ks, sBuf, sStart, sEnd, buf, start, end, reserve),
+      ),
+    );
+  }
   if (rdbType === RDB_TYPE.hashListpackWithExpiries) from.millis();
   from.heldString();
-  const { sBuf, sStart, sEnd } = from;
   if (rdbType === RDB_TYPE.hashZipmap || rdbType === RDB_TYPE.hashZiplist) {
-    const walk = new ZipWalk(sBuf, sStart, sEnd, rdbType === RDB_TYPE.hashZipmap);
+    const walk = new ZipWalk(from.sBuf, from.sStart, from.sEnd, rdbType === RDB_TYPE.hashZipmap);
     hashes.create(1, 0, 0, 0);
     return fill(ks, () => readZip(ks, walk, reserve));
   }
-  if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
+  const { sBuf, sStart, sEnd } = checkedListpack(from);
   reserve((sEnd - sStart) * 2);
   const source = hashes.list.createFrom(sBuf, sStart, sEnd);
   try {

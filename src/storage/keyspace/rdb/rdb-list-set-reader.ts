@@ -2,7 +2,7 @@
  * Reads lists and sets of all RDB types. After each change of root or encoding `made` is called: the caller frees the
  * value if reading fails.
  */
-import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
+
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
 import { isSoundIntSet } from '../../types/encodings/int-set.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -10,6 +10,7 @@ import { ZipWalk } from '../../types/encodings/ziplist.ts';
 import { LIST_ENCODING } from '../../types/lists/list-value.ts';
 import { MAX_SET_MEMBER_BYTES, SET_ENCODING } from '../../types/sets/set-value.ts';
 import type { Keyspace } from '../keyspace.ts';
+import { checkedListpack } from './rdb-listpack.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
 const PLAIN_NODE = 1;
@@ -93,8 +94,7 @@ function readNode(ks: Keyspace, from: RdbReader, reserve: Reserve): void {
   }
   if (kind !== PACKED_NODE) throw new DamagedRdbError(`unknown kind of list node: ${kind}`);
   from.string();
-  const { sBuf, sStart, sEnd } = from;
-  if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
+  const { sBuf, sStart, sEnd } = checkedListpack(from);
   reserve(sEnd - sStart);
   // Old servers have written empty nodes.
   if (!new CompactWalk().beginsWithOne(sBuf, sStart)) return;
@@ -131,7 +131,7 @@ export function readRdbSet(
   const { sBuf, sStart, sEnd } = from;
   reserve((sEnd - sStart) * 4);
   if (rdbType === RDB_TYPE.setIntset) readIntSet(ks, sBuf, sStart, sEnd, made);
-  else readListpack(ks, sBuf, sStart, sEnd, made);
+  else readListpack(ks, from, made);
 }
 
 /** Works like readRdbSet, for RDB_TYPE.set. Yields after each member; other sets may be used then. */
@@ -169,11 +169,11 @@ function readIntSet(ks: Keyspace, buf: Buffer, start: number, end: number, made:
   made();
 }
 
-function readListpack(ks: Keyspace, buf: Buffer, start: number, end: number, made: () => void): void {
+function readListpack(ks: Keyspace, from: RdbReader, made: () => void): void {
   const { sets } = ks.values;
-  if (!isSoundCompactList(buf, start, end)) throw new DamagedRdbError('damaged listpack');
+  const { sBuf, sStart } = checkedListpack(from);
   const walk = new CompactWalk();
-  const count = walk.begin(buf, start);
+  const count = walk.begin(sBuf, sStart);
   let any = false;
   while (walk.next()) {
     if (!any) {

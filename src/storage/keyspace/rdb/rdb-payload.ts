@@ -6,7 +6,7 @@ import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { type Dialect, OWN_DIALECT } from './dialects.ts';
-import { isKnownRdbVersion, isValkeyVersion, payloadVersionFor, rdbTypeOf } from './rdb-types.ts';
+import { isValidRdbVersion, isValkeyVersion, payloadVersionFor, rdbTypeOf } from './rdb-types.ts';
 import { RdbValueWriter } from './rdb-value-writer.ts';
 
 /** The bytes of the version and the checksum. */
@@ -54,16 +54,16 @@ export function rdbTypeIn(ks: Keyspace, h: number, dialect: Dialect): number {
   return writerAt(ks, h, dialect).rdbType();
 }
 
-/** Returns true if bytes[start, end) is a payload of a known version, with the right checksum. */
+/** Returns true if bytes[start, end) is a payload of a valid version, with the right checksum or none. */
 export function isPayload(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
   return hasPayloadForm(bytes, start, end, minBodyBytes) && isWholePayload(bytes, start, end);
 }
 
-/** Returns true if bytes[start, end) is long enough for a payload, and of a known version. */
+/** Returns true if bytes[start, end) is long enough for a payload, and of a valid version. */
 export function hasPayloadForm(bytes: Buffer, start: number, end: number, minBodyBytes = 1): boolean {
   if (end - start < PAYLOAD_TAIL_BYTES + minBodyBytes) return false;
   const version = payloadVersion(bytes, end);
-  return isKnownRdbVersion(version, isValkeyVersion(version));
+  return isValidRdbVersion(version, isValkeyVersion(version));
 }
 
 /** Returns the RDB version of the payload that ends at `end`. */
@@ -76,8 +76,14 @@ export function payloadType(bytes: Buffer, start: number, end: number): number {
   return rdbTypeOf(bytes[start], isValkeyVersion(payloadVersion(bytes, end)));
 }
 
-/** Returns true if the payload's checksum is right. */
+/** Returns true if the payload that ends at `end` has the checksum 0, which stands for none since Redis 8. */
+export function hasNoChecksum(bytes: Buffer, end: number): boolean {
+  return bytes.readInt32LE(end - 8) === 0 && bytes.readInt32LE(end - 4) === 0;
+}
+
+/** Returns true if the payload's checksum is right or absent. */
 export function isWholePayload(bytes: Buffer, start: number, end: number): boolean {
+  if (hasNoChecksum(bytes, end)) return true;
   crc.reset();
   crc.update(bytes, start, end - 8);
   return crc.equals(bytes, end - 8);

@@ -2,13 +2,13 @@
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { parseFloatStrict } from '../../../resp/numbers.ts';
-import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
 import { MAX_MEMBER_BYTES } from '../../types/sorted-sets/sorted-set-index.ts';
 import { ADD_FLAG, ADD_RESULT } from '../../types/sorted-sets/sorted-set-value.ts';
 import type { ValueSink } from '../data-type.ts';
 import { countOf } from './rdb-list-set-reader.ts';
+import { checkedListpack } from './rdb-listpack.ts';
 
 /** Reads members with scores, which are binary or texts. */
 export function readSortedSet(sink: ValueSink, from: RdbReader, isBinary: boolean): void {
@@ -60,8 +60,7 @@ function addListed(sink: ValueSink, member: Buffer, score: number): void {
 /** Reads the small form of Redis 7. */
 export function readSortedSetListpack(sink: ValueSink, from: RdbReader): void {
   from.heldString();
-  const { sBuf, sStart, sEnd } = from;
-  if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
+  const { sBuf, sStart, sEnd } = checkedListpack(from);
   sink.reserve(sEnd - sStart);
   const { list } = sink.ks.values.sortedSets.small;
   const source = list.createFrom(sBuf, sStart, sEnd);

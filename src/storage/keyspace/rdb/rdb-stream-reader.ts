@@ -1,5 +1,5 @@
 /** Reads streams of all RDB types. */
-import { isSoundCompactList } from '../../types/encodings/compact-element.ts';
+
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { MAX_GROUP_NAME_BYTES } from '../../types/streams/stream-group.ts';
 import { StreamId } from '../../types/streams/stream-id.ts';
@@ -14,6 +14,7 @@ import {
 } from '../../types/streams/stream-producers.ts';
 import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID } from '../../types/streams/stream-value.ts';
 import type { Keyspace } from '../keyspace.ts';
+import { checkedListpack } from './rdb-listpack.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
 const ID_BYTES = 16;
@@ -86,8 +87,7 @@ class StreamRead {
     if (from.sEnd - from.sStart !== ID_BYTES) throw new DamagedRdbError('invalid id of a stream node');
     this.takeId(from.sBuf, from.sStart);
     from.heldString();
-    const { sBuf, sStart, sEnd } = from;
-    if (!isSoundCompactList(sBuf, sStart, sEnd)) throw new DamagedRdbError('damaged listpack');
+    const { sBuf, sStart, sEnd } = checkedListpack(from);
     if (!this.entries.count(sBuf, sStart)) throw new DamagedRdbError('a stream node is damaged');
     this.reserve((sEnd - sStart) * 2);
     if (!this.ks.values.streams.addNode(root, this.id, this.entries, sBuf, sStart, sEnd))

@@ -6,11 +6,13 @@
  */
 /** The version of Redis 7.0. Files and payloads have it unless their dialect needs another (dialects.ts). */
 export const RDB_VERSION = 10;
-/** The newest version of Redis that can be read. */
+/** The version of Redis 8.8, the newest one against which the readers are tested. */
 const MAX_REDIS_VERSION = 14;
 /** The versions of Valkey 9.0 and 9.2. Older ones write the versions of Redis. */
 export const MIN_VALKEY_VERSION = 80;
 const MAX_VALKEY_VERSION = 81;
+/** Valkey's signature has three digits for the version. */
+const MAX_POSSIBLE_VERSION = 999;
 /** From this number on the types of Redis and Valkey differ. */
 const FIRST_OWN_TYPE = 22;
 export const VALKEY_FORM = 256;
@@ -55,12 +57,19 @@ export const RDB_TYPE = {
   streamListpacks5: 27,
   /** The arrays of Redis 8.8. They are not read, but can be skipped. */
   array: 28,
+  /** The compact hashes of Redis 8.10 (rdb-hash-templates.ts). The reference forms occur only in files. */
+  hashTemplateListpack: 29,
+  hashTemplateListpackReference: 30,
+  hashTemplateArray: 31,
+  hashTemplateArrayReference: 32,
   /** Valkey 9 writes this form. */
   hashOfValkey: VALKEY_FORM + 22,
 } as const;
 
 /** What a file has between the values. */
 export const RDB_OPCODE = {
+  /** Redis 8.10: the field names that compact hashes share. */
+  hashTemplate: 242,
   /** Redis: data that modules attached to a key. Valkey: slots that were being imported. */
   keyMetaOrSlotImport: 243,
   slotInfo: 244,
@@ -80,11 +89,22 @@ export const RDB_OPCODE = {
 /** The types count up from 0. Opcodes count down from 255, and those of Redis Enterprise up from here. */
 export const FIRST_OPCODE = 100;
 
-/** Returns true if files and payloads of this RDB version can be read. */
-export function isKnownRdbVersion(version: number, isValkey: boolean): boolean {
-  return isValkey
-    ? version >= MIN_VALKEY_VERSION && version <= MAX_VALKEY_VERSION
-    : version >= 1 && version <= MAX_REDIS_VERSION;
+/** Returns true if Redis, or with `isValkey` Valkey 9 and later, has or can get this RDB version. */
+export function isValidRdbVersion(version: number, isValkey: boolean): boolean {
+  return version >= 1 && version <= MAX_POSSIBLE_VERSION && isValkeyVersion(version) === isValkey;
+}
+
+/**
+ * Returns true for a valid RDB version that is newer than the known ones. Such data is judged by its opcodes and types,
+ * unless the setting rdb-version-check is `strict`.
+ */
+export function isNewerRdbVersion(version: number): boolean {
+  return version > (isValkeyVersion(version) ? MAX_VALKEY_VERSION : MAX_REDIS_VERSION);
+}
+
+/** Returns a text such as `RDB version 82 of Valkey`. */
+export function rdbVersionName(version: number, isValkey = isValkeyVersion(version)): string {
+  return `RDB version ${version}${isValkey ? ' of Valkey' : ''}`;
 }
 
 /**

@@ -7,6 +7,8 @@
  *   then the length of all that in 1 to 5 bytes of 7 bits, the lowest bits last; all but the first byte have their top
  *   bit set
  */
+import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+
 const HEADER_BYTES = 6;
 const END = 0xff;
 const MANY = 65535;
@@ -95,11 +97,15 @@ export function isSoundCompactList(bytes: Buffer, start: number, end: number): b
   return p === last && (expected === MANY || expected === count);
 }
 
+/** Returns true if the element at p has a known encoding, and its header ends before `last`. */
+function hasHeader(bytes: Buffer, p: number, last: number): boolean {
+  const first = bytes[p];
+  return first <= INT_64 && p + (first === STRING_32 ? 5 : first >= STRING_12 ? 2 : 1) <= last;
+}
+
 /** Returns the size of the element at p, or 0 if it is invalid or does not end before `last`. */
 function soundElement(bytes: Buffer, p: number, last: number): number {
-  const first = bytes[p];
-  const header = first === STRING_32 ? 5 : first >= STRING_12 ? 2 : 1;
-  if (first > INT_64 || p + header > last) return 0;
+  if (!hasHeader(bytes, p, last)) return 0;
   const data = encodedBytes(bytes, p);
   const back = backBytes(data);
   if (p + data + back > last) return 0;
@@ -110,6 +116,33 @@ function soundElement(bytes: Buffer, p: number, last: number): number {
     length += (byte & 127) * 2 ** (7 * i);
   }
   return length === data ? data + back : 0;
+}
+
+/**
+ * Returns a copy of a list in which each back length has its minimal size, or null if the list is invalid. Older
+ * versions of Redis and Valkey write a leading zero byte for elements of exactly 2^14 - 1, 2^21 - 1 or 2^28 - 1 bytes.
+ */
+export function withMinimalBackLengths(bytes: Buffer, start: number, end: number): Buffer | null {
+  if (end - start < EMPTY_COMPACT_BYTES || bytes.readUInt32LE(start) !== end - start) return null;
+  const last = end - 1;
+  const out = newBuffer(end - start);
+  let [length, copied] = [0, start];
+  for (let p = start + HEADER_BYTES; p < last; ) {
+    if (!hasHeader(bytes, p, last)) return null;
+    const data = encodedBytes(bytes, p);
+    const back = backBytes(data);
+    p += data;
+    if (p < last && bytes[p] === 0 && back > 1 && backBytes(data + 1) > back) {
+      length += bytes.copy(out, length, copied, p);
+      // The next byte becomes the first one of the back length, so it loses its top bit.
+      out[length++] = bytes[++p] ^ 128;
+      copied = p + 1;
+    }
+    p += back;
+  }
+  length += bytes.copy(out, length, copied, end);
+  out.writeUInt32LE(length, 0);
+  return isSoundCompactList(out, 0, length) ? out.subarray(0, length) : null;
 }
 
 /** Returns true if this is a short string that cannot be an integer. Most elements are. */

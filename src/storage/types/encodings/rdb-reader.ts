@@ -31,6 +31,12 @@ export class EmptyValueError extends DamagedRdbError {
   }
 }
 
+/** The field names that compact hashes of Redis share: `count` RDB strings in `names`. */
+export interface HashTemplate {
+  readonly count: number;
+  readonly names: Buffer;
+}
+
 /**
  * Reads RDB lengths, strings and numbers from buf[pos, end) and advances `pos`. Throws DamagedRdbError on invalid data.
  */
@@ -46,6 +52,8 @@ export class RdbReader {
   sEnd = 0;
   /** True if the result of `lengthOrForm` is not a length but the number of a special string encoding. */
   isSpecial = false;
+  /** The templates that the file has defined so far, by id. */
+  hashTemplates: Map<number, HashTemplate> | null = null;
 
   private readonly number = Buffer.alloc(INTEGER_TEXT_BYTES);
   private expanded: Buffer = Buffer.alloc(0);

@@ -10,6 +10,7 @@ import { RDB_OPCODE, RDB_TYPE } from '../../../../src/storage/keyspace/rdb/rdb-t
 import { Crc64 } from '../../../../src/storage/types/encodings/crc64.ts';
 import { RdbWriter } from '../../../../src/storage/types/encodings/rdb-writer.ts';
 import { listpackOf, ziplistOf } from '../../../compat/old-forms.ts';
+import { joined } from '../../../support/module-payloads.ts';
 import { outsideData } from '../../../support/outside-data.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { load as loadOnce, survey } from './rdb/rdb-in-process.ts';
@@ -174,6 +175,74 @@ describe('metadata between keys', () => {
   const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 });
 
+describe('newer RDB versions', () => {
+  test.each(['REDIS0015', 'REDIS0017', 'REDIS0079', 'VALKEY099'])(
+    '%s loads only with the right checksum',
+    (signature) => {
+      const file = fileOf(signature, plain);
+      const { server, loaded } = load(file);
+      expect([server.run('GET', 'after'), loaded.version]).toEqual(['$5\r\nvalue\r\n', Number(signature.slice(-3))]);
+      file[file.length - 1] ^= 1;
+      expect(() => load(file)).toThrow(/checksum is wrong/);
+    },
+  );
+
+  const NAMES = ['7', 'age', 'name'];
+  const VALUES = ['', '42', 'Ada'];
+  const rawNames: Write = (out) => {
+    out.length(NAMES.length);
+    texts(out, ...NAMES);
+  };
+  const template: Write = (out) => {
+    out.byte(242);
+    out.length(300);
+    rawNames(out);
+  };
+  const packedValues =
+    (id: number, values = VALUES): Write =>
+    (out) =>
+      bytes(out, listpackOf([id, ...values]));
+  const plainValues: Write = (out) => texts(out, ...VALUES);
+  const number =
+    (n: number): Write =>
+    (out) =>
+      out.length(n);
+  const packedNames: Write = (out) => bytes(out, listpackOf([7, 'age', 'name']));
+  const compactHashes = (code: number, parts: Write[], head = [template]): Buffer =>
+    fileOf('REDIS0015', (out) => {
+      for (const write of head) write(out);
+      eachKey(out, code, () => {
+        for (const write of parts) write(out);
+      });
+      plain(out);
+    });
+
+  test.each<[string, number, Write[]]>([
+    ['a listpack with a listpack of names', 29, [number(0), packedNames, packedValues(5)]],
+    ['a listpack with plain names', 29, [number(1), rawNames, packedValues(5)]],
+    ['a listpack with a reference', 30, [packedValues(300)]],
+    ['an array with a listpack of names', 31, [number(0), packedNames, plainValues]],
+    ['an array with plain names', 31, [number(1), rawNames, plainValues]],
+    ['an array with a reference', 32, [number(300), plainValues]],
+  ])('a compact hash loads from %s', (_, code, parts) => {
+    const { server } = load(compactHashes(code, parts));
+    server.run('HSET', 'expected', ...NAMES.flatMap((name, i) => [name, VALUES[i]]));
+    for (const key of KEYS) expect(server.run('HGETALL', key)).toBe(server.run('HGETALL', 'expected'));
+  });
+
+  test.each<[Buffer, string]>([
+    [compactHashes(30, [packedValues(5)]), 'the hash template 5 is not defined'],
+    [compactHashes(32, [number(300), plainValues], []), 'the hash template 300 is not defined'],
+    [compactHashes(30, [packedValues(300)], [template, template]), 'the hash template 300 occurs twice'],
+    [compactHashes(30, [packedValues(300, ['a', 'b'])]), 'a field without a value'],
+    [compactHashes(30, [packedValues(300, [...VALUES, 'more'])]), 'a value without a field'],
+    [compactHashes(31, [number(2)]), 'unknown format 2'],
+    [compactHashes(31, [number(1), number(0)]), 'has no fields'],
+  ])('a damaged compact hash is refused (%#)', (file, message) => {
+    expect(() => load(file)).toThrow(message);
+  });
+});
+
 describe('unknown data is rejected with advice', () => {
   const value: Write = (out) => texts(out, 'x');
   const MODULE = (out: RdbWriter): void => out.bigLength(0n);
@@ -182,8 +251,14 @@ describe('unknown data is rejected with advice', () => {
     (out) =>
       eachKey(out, code, write);
   test.each<[string, string, Write, RegExp]>([
-    ['a newer version of Redis', 'REDIS0015', plain, /RDB version 15 is not known.*aof-use-rdb-preamble no/],
-    ['a newer version of Valkey', 'VALKEY099', plain, /RDB version 99 of Valkey is not known.*aof-use-rdb-preamble no/],
+    [
+      'a form in a newer version',
+      'REDIS0017',
+      keyOf(35, value),
+      /form 35 are not known \(key 'key 0'\).*skein migrate/,
+    ],
+    ['an opcode in a newer version', 'REDIS0017', (out) => out.byte(241), /opcode 241 is not known.*skein migrate/],
+    ["Redis's opcode of templates in a file of Valkey", 'VALKEY081', (out) => out.byte(242), /opcode 242 is not known/],
     ["Valkey's version behind the other signature", 'REDIS0080', plain, /RDB version 80 is not known/],
     [
       'a form of a later Redis',
@@ -213,6 +288,16 @@ describe('unknown data is rejected with advice', () => {
 });
 
 describe('unusual values that Redis loads', () => {
+  test('a listpack element of 16383 bytes loads with the back length of either size', () => {
+    const text = 'x'.repeat(16_378);
+    for (const backLength of ['7fff', '00ffff']) {
+      const list = joined('00000000 0200', 'f0 fa3f0000', Buffer.from(text), backLength, '8161 02', 'ff');
+      list.writeUInt32LE(list.length);
+      const file = fileOf('REDIS0011', (out) => eachKey(out, RDB_TYPE.hashListpack, (to) => bytes(to, list)));
+      expect(load(file).server.run('HGET', KEYS[0], text)).toBe('$1\r\na\r\n');
+    }
+  });
+
   test('a score of -0 in a ziplist or listpack is preserved, also by COPY', () => {
     for (const [code, list] of [
       [RDB_TYPE.sortedSetZiplist, ziplistOf(['a', '-0', 'b', 0, 'c', '-0'])],
