@@ -63,6 +63,7 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   psetex: ['deprecated_since', 'doc_flags', 'replaced_by'],
   getset: ['replaced_by'],
   migrate: ['arguments'],
+  move: ['arity', 'arguments'],
   mset: ['arguments'],
   msetnx: ['arguments'],
   hset: ['arguments'],

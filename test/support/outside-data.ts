@@ -18,7 +18,7 @@ export interface OutsideData {
   readonly note: string;
 }
 
-export function outsideData(name: 'foreign-files' | 'json' | 'search-answers'): OutsideData {
+export function outsideData(name: 'foreign-files' | 'json' | 'module-answers' | 'search-answers'): OutsideData {
   const directory = join(HOME, name);
   const isThere = existsSync(directory);
   // The usual report of vitest shows no titles.

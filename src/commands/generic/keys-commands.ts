@@ -137,10 +137,10 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     otherDatabase: { key: 2, number: copyDatabase },
     run: copy,
   }),
-  command('move', '1.0.0', 3, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {
+  command('move', '1.0.0', -3, ['write', 'fast'], [oneKey(1, 'RW', 'access', 'update')], {
     summary: 'Moves a key to another database.',
     complexity: 'O(1)',
-    arguments: [keyArgument(), integer('db')],
+    arguments: [keyArgument(), integer('db'), { ...optionalToken('REPLACE'), since: '9.2.0' }],
     otherDatabase: { key: 1, number: (args) => parseInteger(args.buf, args.starts[2], args.ends[2]) },
     run: move,
   }),

@@ -201,16 +201,35 @@ export function copy(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const replaces = args.count === 4 && args.equalsIgnoreCase(3, 'replace');
+  if (args.count > 3 && !replaces) return reply.error("ERR wrong number of arguments for 'move' command");
   if (ctx.splitsBySlot) return reply.error('ERR MOVE is not allowed in cluster mode');
   const dbTo = databaseArgument(args, 2, ctx.ks.databases, reply);
   if (Number.isNaN(dbTo)) return;
   if (dbTo === ctx.db) return reply.error(SAME_OBJECT);
   const h = ctx.findWrite(1);
-  if (h === 0 || ctx.findWriteIn(dbTo, 1) !== 0) return reply.integer(0);
+  if (h === 0) return reply.integer(0);
+  const old = ctx.findWriteIn(dbTo, 1);
+  if (old !== 0 && !replaces) return reply.integer(0);
   checkRule(ctx, ctx.ks, h, 1, dbTo);
+  const [oldType, type] = [replacedType(ctx.ks, old), ctx.ks.typeOf(h)];
+  if (old !== 0) ctx.ks.remove(dbTo, old);
   // A key is in the same shard in every database.
   ctx.ks.rename(ctx.db, h, dbTo, ctx.hashOf(1), args.buf, args.starts[1], args.ends[1]);
   ctx.signalModified(1, GENERIC_EVENT.move_from);
   ctx.signalModified(1, GENERIC_EVENT.move_to, 0, dbTo);
+  signalOverwrite(ctx, 1, oldType, type, dbTo);
+  if (replaces) recordReplacingMove(ctx, args, dbTo);
   reply.integer(1);
+}
+
+/** Records MOVE … REPLACE as DEL and MOVE, because only Valkey 9.2 and later know the option. */
+function recordReplacingMove(ctx: CommandContext, { buf, starts, ends }: Args, dbTo: number): void {
+  const deletion = ctx.effectIn(ctx.ks, dbTo, 2);
+  deletion.argText('DEL');
+  deletion.arg(buf, starts[1], ends[1]);
+  const effect = ctx.effect(1, 3);
+  effect.argText('MOVE');
+  effect.arg(buf, starts[1], ends[1]);
+  effect.argNumber(dbTo);
 }

@@ -280,6 +280,7 @@ export type XgroupSetidOptions = { entriesread?: Integer };
 export type XinfoStreamOptions = { full?: boolean; count?: Integer };
 export type ScanOptions = { match?: Value; count?: Integer; type?: Value };
 export type CopyOptions = { db?: Integer; replace?: boolean };
+export type MoveOptions = { replace?: boolean };
 export type LposOptions = { rank?: Integer; count?: Integer; maxlen?: Integer };
 export type LmovemOptions = { count?: Integer; exactly?: Integer; obo?: boolean; bulk?: boolean };
 export type LmpopOptions = { count?: Integer };
@@ -1901,7 +1902,7 @@ export interface Commands<S, F extends Form> {
    */
   copy(source: Value, destination: Value, options?: CopyOptions): Result<S, F, number>;
   /** MOVE: Moves a key to another database. Takes O(1). */
-  move(key: Value, db: Integer): Result<S, F, number>;
+  move(key: Value, db: Integer, options?: MoveOptions): Result<S, F, number>;
   /** OBJECT ENCODING: Returns the internal encoding of a value. Takes O(1). */
   objectEncoding(key: Value): Result<S, F, S | null>;
   /** OBJECT FREQ: Returns the logarithmic LFU counter of a key. Takes O(1). */
@@ -2195,6 +2196,11 @@ export interface Commands<S, F extends Form> {
    */
   jsonNummultby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
   /**
+   * JSON.NUMPOWBY: Raises the numbers at a path to a power. Takes O(N) for the N bytes of the values that the path
+   * visits.
+   */
+  jsonNumpowby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
+  /**
    * JSON.STRAPPEND: Appends to the strings at a path. Takes O(N) for the N bytes of the values that the path visits.
    */
   jsonStrappend(key: Value, path: Value, value: JsonInput): Result<S, F, number | null | (number | null)[]>;
@@ -2242,6 +2248,15 @@ export interface Commands<S, F extends Form> {
    * for N items and K hashes in all layers.
    */
   bfInsert(key: Value, item: List<Value>, options?: BfInsertOptions): Result<S, F, (boolean | Error)[]>;
+  /**
+   * BF.LOADCHUNK: Restores a part of a Bloom filter from a reply of BF.SCANDUMP. Takes O(N) for the N bytes of the
+   * chunk.
+   */
+  bfLoadchunk(key: Value, iterator: Integer, data: Value): Result<S, F, 'OK'>;
+  /**
+   * BF.SCANDUMP: Returns the next part of a Bloom filter, for BF.LOADCHUNK. Takes O(N) for the N bytes of the chunk.
+   */
+  bfScandump(key: Value, iterator: Integer): Result<S, F, { iterator: number; chunk: Buffer }>;
   /** BF.EXISTS: Tells whether an item may have been added to a Bloom filter. Takes O(K) for K hashes in all layers. */
   bfExists(key: Value, item: Value): Result<S, F, boolean>;
   /**
@@ -2644,6 +2659,7 @@ export type ReadMethod =
   | 'jsonResp'
   | 'jsonArrindex'
   | 'jsonDebugMemory'
+  | 'bfScandump'
   | 'bfExists'
   | 'bfMexists'
   | 'bfCard'
@@ -2791,6 +2807,7 @@ export type WriteMethod =
   | 'jsonToggle'
   | 'jsonNumincrby'
   | 'jsonNummultby'
+  | 'jsonNumpowby'
   | 'jsonStrappend'
   | 'jsonArrappend'
   | 'jsonArrinsert'
@@ -2800,6 +2817,7 @@ export type WriteMethod =
   | 'bfAdd'
   | 'bfMadd'
   | 'bfInsert'
+  | 'bfLoadchunk'
   | 'ftCreate'
   | 'ftAlter'
   | 'ftDropindex'

@@ -16,6 +16,7 @@ import {
   text,
   token,
 } from '../../engine/api/spec-parts.ts';
+import { bfLoadchunk, bfScandump } from './filter-chunks.ts';
 import { bfAdd, bfCard, bfExists, bfInfo, bfInsert, bfMadd, bfMexists, bfReserve } from './filter-handlers.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
@@ -82,6 +83,14 @@ export const BLOOM_COMMANDS: CommandSpec[] = [
       complexity: MANY_ITEMS,
     },
   ),
+  write('bf.loadchunk', 4, bfLoadchunk, [integer('iterator'), text('data')], {
+    summary: 'Restores a part of a Bloom filter from a reply of BF.SCANDUMP.',
+    complexity: 'O(N) for the N bytes of the chunk',
+  }),
+  read('bf.scandump', 3, bfScandump, [integer('iterator')], {
+    summary: 'Returns the next part of a Bloom filter, for BF.LOADCHUNK.',
+    complexity: 'O(N) for the N bytes of the chunk',
+  }),
   read('bf.exists', 3, bfExists, [ITEM], {
     summary: 'Tells whether an item may have been added to a Bloom filter.',
     complexity: ONE_ITEM,

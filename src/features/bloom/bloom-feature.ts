@@ -21,7 +21,6 @@ export const BLOOM_FILTERS: Feature = {
   aclCategories: ['bloom'],
   commands: BLOOM_COMMANDS,
   missingCommands: [
-    [/^bf\.(scandump|loadchunk)$/, "Skein's Bloom filters have a format of their own. Copy them with DUMP and RESTORE"],
     [/^bf\.debug$/, 'BF.INFO shows the sizes of a filter'],
     [
       /^(cf|cms|topk|tdigest)\./,

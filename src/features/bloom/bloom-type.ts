@@ -17,9 +17,9 @@ import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
 import type { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
-import { extentFor, MAX_EXPANSION, MAX_HASHES, MAX_LAYERS, type RedisLayer } from './filter-shape.ts';
+import { extentFor, MAX_LAYERS, type RedisLayer } from './filter-shape.ts';
 import { emptyBytes, Filters, filtersOf, LAYER_WORDS, pageCount, pageLength, ROOT, TYPE_BLOOM } from './filters.ts';
-import { areWithinLimits, check, REDIS_FILTER_ID, readRedisFilter } from './redis-filters.ts';
+import { check, isValidFilter, REDIS_FILTER_ID, readRedisFilter } from './redis-filters.ts';
 
 const MODULE_ID = moduleId('SkeinBlom', 1);
 const ID_WITH_REDIS_LAYERS = moduleId('SkeinBlom', 2);
@@ -80,19 +80,15 @@ function readRedisLayers(from: RdbReader): RedisLayer[] {
   const length = readNumberPart(from);
   check(length > 0 && length <= MAX_LAYERS, 'invalid sizes');
   const number = (): number => readNumberPart(from);
-  const layers = Array.from({ length }, () => ({ capacity: number(), hashes: number(), bytes: number() }));
-  check(areWithinLimits(layers), 'sizes beyond the limits');
-  return layers;
+  return Array.from({ length }, () => ({ capacity: number(), hashes: number(), bytes: number() }));
 }
 
 /** Yields after each page. */
 function* readFilter(from: RdbReader, sink: ValueSink, hasRedisLayers = false): Generator<void, void> {
   const [capacity, expansion, hashes, items] = SAVED_WORDS.map(() => readNumberPart(from));
-  check(capacity > 0 && expansion <= MAX_EXPANSION && hashes > 0 && hashes <= MAX_HASHES, 'invalid sizes');
-  check(capacity < 2 ** 32, 'sizes beyond the limits');
   const shape = { capacity, expansion, hashes, ...(hasRedisLayers && { redisLayers: readRedisLayers(from) }) };
+  check(isValidFilter(shape, items), 'sizes beyond the limits');
   const extent = extentFor(shape, items);
-  check(extent.layers > 0 && items <= extent.capacity, 'sizes beyond the limits');
   const filters = filtersOf(sink.ks);
   sink.reserve(emptyBytes(extent));
   sink.keep({ root: filters.create(shape, items), encoding: 0 });

@@ -22,9 +22,9 @@ import { extentFor, type Shape } from './filter-shape.ts';
 import { ADD, filtersOf, ROOT, TYPE_BLOOM } from './filters.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['bf.reserve', 'bf.add', 'bf.madd', 'bf.insert'] as const);
-const NOT_FOUND = 'ERR not found';
+export const NOT_FOUND = 'ERR not found';
 /** The memory for an entry and for the growth of the keyspace's table. */
-const SLACK_BYTES = 1 << 20;
+export const SLACK_BYTES = 1 << 20;
 /** The insertion of BF.ADD and BF.MADD into a filter that exists. */
 const INTO_EXISTING: Insertion = { shape: null, firstItem: 2 };
 
@@ -59,22 +59,28 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
     reply.error(ERR.OOM);
     return 0;
   }
-  if (found !== 0) return found;
-  const root = filters.create(shape, 0);
-  const { buf, starts, ends } = args;
+  return found !== 0 ? found : createFilter(ctx, shape, 0);
+}
+
+/** Creates key argument 1 with a filter without bits, and returns its root. The memory must be reserved. */
+export function createFilter(ctx: CommandContext, shape: Shape, items: number): number {
+  const { ks } = ctx;
+  const root = filtersOf(ks).create(shape, items);
+  const { buf, starts, ends } = ctx.args;
   ctx.entry = ks.createStructure(ctx.db, ctx.hashOf(1), buf, starts[1], ends[1], TYPE_BLOOM, root, 0, NO_EXPIRY, 0);
   return root;
 }
 
 export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const defaults = defaultsOf(ctx);
-  const shape = parseReserve(args, defaults);
+  const shape = parseReserve(args, defaults, ctx.isRecord);
   if (typeof shape === 'string') return reply.error(shape);
   if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
   if (ctx.entry !== 0) return reply.error('ERR item exists');
   if (prepare(ctx, shape, 0, reply) === 0) return;
   ctx.signalModified(1, EVENT['bf.reserve']);
-  if (defaults !== RECORD_DEFAULTS)
+  // Earlier versions refuse the words that were ignored.
+  if (defaults !== RECORD_DEFAULTS || args.count > 4)
     record(ctx, 'BF.RESERVE', [shape.errorRate, shape.capacity, 'EXPANSION', shape.expansion]);
   reply.ok();
 }
@@ -85,7 +91,7 @@ export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
  */
 function insert(
   ctx: CommandContext,
-  { shape, firstItem }: Insertion,
+  { shape, firstItem, isRewritten }: Insertion,
   defaults: FilterParameters,
   name: keyof typeof EVENT,
   reply: ReplyWriter,
@@ -112,7 +118,7 @@ function insert(
   if (added === 0) return;
   ctx.ks.setStructure(ctx.db, ctx.entry, root, 0);
   ctx.signalModified(1, EVENT[name], added);
-  if (defaults !== RECORD_DEFAULTS) recordInsert(ctx, shape, firstItem, end);
+  if (defaults !== RECORD_DEFAULTS || isRewritten === true) recordInsert(ctx, shape, firstItem, end);
   else if (end < count) recordUpTo(ctx, name, end);
 }
 
@@ -159,25 +165,30 @@ export function bfMadd(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
 
 export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const defaults = defaultsOf(ctx);
-  const insertion = parseInsert(args, defaults);
+  const insertion = parseInsert(args, defaults, ctx.isRecord);
   if (typeof insertion === 'string') reply.error(insertion);
   else if (typedWrite(ctx, 1, TYPE_BLOOM, reply)) insert(ctx, insertion, defaults, 'bf.insert', reply);
 }
 
-function replyHas(ctx: CommandContext, arg: number, reply: ReplyWriter): void {
+/** Returns the root of the filter at key argument 1, or 0. As in Redis, a key of another type has no items. */
+function rootOrNone(ctx: CommandContext): number {
+  const h = ctx.findRead(1);
+  return h !== 0 && ctx.ks.typeOf(h) === TYPE_BLOOM ? ctx.ks.structure(h) : 0;
+}
+
+function replyHas(ctx: CommandContext, root: number, arg: number, reply: ReplyWriter): void {
   const { buf, starts, ends } = ctx.args;
-  const root = foundRoot(ctx);
   reply.boolean(root !== 0 && filtersOf(ctx.ks).has(root, buf, starts[arg], ends[arg]));
 }
 
 export function bfExists(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  if (typedRead(ctx, 1, TYPE_BLOOM, reply)) replyHas(ctx, 2, reply);
+  replyHas(ctx, rootOrNone(ctx), 2, reply);
 }
 
 export function bfMexists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!typedRead(ctx, 1, TYPE_BLOOM, reply)) return;
+  const root = rootOrNone(ctx);
   reply.array(args.count - 2);
-  for (let arg = 2; arg < args.count; arg++) replyHas(ctx, arg, reply);
+  for (let arg = 2; arg < args.count; arg++) replyHas(ctx, root, arg, reply);
 }
 
 export function bfCard(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {

@@ -38,7 +38,7 @@ export function defaultsError(settings: SettingsStore): string | null {
   return typeof shape === 'string' ? shape.replace('ERR', 'bf-error-rate and bf-initial-size:') : null;
 }
 
-const UNKNOWN_ARGUMENT = 'ERR unknown argument received';
+const MAX_RESERVE_ARGUMENTS = 7;
 
 /** A number is undefined if it is not given, and NaN if its argument is no number. */
 interface Options {
@@ -46,6 +46,8 @@ interface Options {
   capacity?: number;
   expansion?: number;
   isFixed?: boolean;
+  /** A master has accepted the sizes, so they are lowered to Skein's limits instead of being refused. */
+  isRecord?: boolean;
 }
 
 export interface Insertion {
@@ -53,6 +55,8 @@ export interface Insertion {
   readonly shape: NewFilter | null;
   /** The index of the first argument that is an item. */
   readonly firstItem: number;
+  /** True if earlier versions refuse these options, so the record must have others. */
+  readonly isRewritten?: boolean;
 }
 
 function integerAt({ buf, starts, ends, count }: Args, arg: number): number {
@@ -75,35 +79,63 @@ export function shapeOf(options: Options, defaults: FilterParameters): NewFilter
   if (expansion < 0 || expansion > MAX_EXPANSION) return `ERR expansion must be in the range [0, ${MAX_EXPANSION}]`;
   if (isFixed && expansion !== 0) return 'ERR nonscaling filters cannot expand';
   const shape = { ...shapeFor(errorRate, capacity, expansion), errorRate };
+  if (options.isRecord === true) return withinLimits(shape);
   if (shape.hashes > MAX_HASHES) return 'ERR error rate is too small: the least is about 1e-19';
   return extentFor(shape, 0).layers === 0 ? 'ERR capacity is too large: a filter takes at most 512 MiB' : shape;
 }
 
-/** Reads `BF.RESERVE key error-rate capacity [EXPANSION n] [NONSCALING]`. */
-export function parseReserve(args: Args, defaults: FilterParameters): NewFilter | string {
-  const options: Options = { errorRate: floatAt(args, 2), capacity: integerAt(args, 3) };
+function withinLimits(shape: NewFilter): NewFilter {
+  const lowered = { ...shape, hashes: Math.min(shape.hashes, MAX_HASHES) };
+  while (extentFor(lowered, 0).layers === 0) lowered.capacity = Math.floor(lowered.capacity * 0.9);
+  return lowered;
+}
+
+/** Reads `BF.RESERVE key error-rate capacity [EXPANSION n] [NONSCALING]`. As in Redis, other words are ignored. */
+export function parseReserve(args: Args, defaults: FilterParameters, isRecord: boolean): NewFilter | string {
+  if (args.count > MAX_RESERVE_ARGUMENTS && !isRecord) return "ERR wrong number of arguments for 'bf.reserve' command";
+  const options: Options = { errorRate: floatAt(args, 2), capacity: integerAt(args, 3), isRecord };
   for (let arg = 4; arg < args.count; arg++) {
     if (args.equalsIgnoreCase(arg, 'expansion')) options.expansion = integerAt(args, ++arg);
     else if (args.equalsIgnoreCase(arg, 'nonscaling')) options.isFixed = true;
-    else return UNKNOWN_ARGUMENT;
   }
   return shapeOf(options, defaults);
 }
 
+/** The options of BF.INSERT, and how a word in a record must begin to stand for each: Redis compares no more. */
+const INSERT_OPTIONS = [
+  ['items', /^i/i],
+  ['capacity', /^c/i],
+  ['error', /^er/i],
+  ['expansion', /^e/i],
+  ['nocreate', /^n.c/is],
+  ['nonscaling', /^n/i],
+] as const;
+
+function insertOptionAt(args: Args, arg: number, isRecord: boolean): string | undefined {
+  for (const [name] of INSERT_OPTIONS) if (args.equalsIgnoreCase(arg, name)) return name;
+  return isRecord ? INSERT_OPTIONS.find(([, start]) => start.test(args.textPrefix(arg, 3)))?.[0] : undefined;
+}
+
 /** Reads `BF.INSERT key [CAPACITY n] [ERROR rate] [EXPANSION n] [NOCREATE] [NONSCALING] ITEMS item …`. */
-export function parseInsert(args: Args, defaults: FilterParameters): Insertion | string {
-  const options: Options = {};
+export function parseInsert(args: Args, defaults: FilterParameters, isRecord: boolean): Insertion | string {
+  const options: Options = { isRecord };
   let creates = true;
   let arg = 2;
-  for (; arg < args.count && !args.equalsIgnoreCase(arg, 'items'); arg++) {
-    if (args.equalsIgnoreCase(arg, 'capacity')) options.capacity = integerAt(args, ++arg);
-    else if (args.equalsIgnoreCase(arg, 'error')) options.errorRate = floatAt(args, ++arg);
-    else if (args.equalsIgnoreCase(arg, 'expansion')) options.expansion = integerAt(args, ++arg);
-    else if (args.equalsIgnoreCase(arg, 'nonscaling')) options.isFixed = true;
-    else if (args.equalsIgnoreCase(arg, 'nocreate')) creates = false;
-    else return UNKNOWN_ARGUMENT;
+  for (; arg < args.count; arg++) {
+    const name = insertOptionAt(args, arg, isRecord);
+    if (name === 'items') break;
+    if (name === 'capacity') options.capacity = integerAt(args, ++arg);
+    else if (name === 'error') options.errorRate = floatAt(args, ++arg);
+    else if (name === 'expansion') options.expansion = integerAt(args, ++arg);
+    else if (name === 'nonscaling') options.isFixed = true;
+    else if (name === 'nocreate') creates = false;
+    else return 'ERR unknown argument received';
   }
   if (arg + 1 >= args.count) return "ERR wrong number of arguments for 'bf.insert' command";
-  const shape = shapeOf(options, defaults);
-  return typeof shape === 'string' ? shape : { shape: creates ? shape : null, firstItem: arg + 1 };
+  // Unlike in BF.RESERVE, NONSCALING overrides a valid EXPANSION.
+  const { isFixed = false, expansion = 0 } = options;
+  const overridesExpansion = isFixed && expansion > 0 && expansion <= MAX_EXPANSION;
+  const shape = shapeOf(overridesExpansion ? { ...options, expansion: 0 } : options, defaults);
+  if (typeof shape === 'string') return shape;
+  return { shape: creates ? shape : null, firstItem: arg + 1, isRewritten: overridesExpansion };
 }

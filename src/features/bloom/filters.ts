@@ -48,6 +48,7 @@ export const ROOT = {
 const LAYER = { capacity: 0, hashes: 1, bytes: 2 } as const;
 export const LAYER_WORDS = 3;
 const ROOT_BYTES = 48;
+const NO_BITS = Buffer.alloc(PAGE_BYTES);
 
 /** The results of `add`. */
 export const ADD = { known: 0, added: 1, full: 2 } as const;
@@ -172,6 +173,19 @@ export class Filters implements ValueKind {
     this.setWord(this.handle(root, ROOT.directory), page, block);
     this.setWord(root, ROOT.pageBytes, this.word(root, ROOT.pageBytes) + bytes);
     return block;
+  }
+
+  /**
+   * Overwrites the row of bits from `offset` on with the start of `bytes`, up to the end of that page. Returns the
+   * number of bytes taken. Zeros allocate no page.
+   */
+  writeInPage(root: number, offset: number, bytes: Buffer): number {
+    const [page, start] = [Math.floor(offset / PAGE_BYTES), offset % PAGE_BYTES];
+    const part = bytes.subarray(0, PAGE_BYTES - start);
+    if (this.page(root, page) === 0 && part.equals(NO_BITS.subarray(0, part.length))) return part.length;
+    const block = this.page(root, page) || this.addPage(root, page);
+    this.arena.willChangePart(block, start, part.length);
+    return part.copy(this.arena.bytesOf(block, pageLength(this.word(root, ROOT.bytes), page)), start);
   }
 
   // ---- items

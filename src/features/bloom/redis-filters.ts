@@ -15,15 +15,22 @@ import {
 } from '../../storage/keyspace/rdb/module-values.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
-import { extentFor, MAX_EXPANSION, MAX_FILTER_BYTES, MAX_HASHES, MAX_LAYERS, type RedisLayer } from './filter-shape.ts';
-import { emptyBytes, filtersOf, PAGE_BYTES, pageLength, ROOT } from './filters.ts';
+import {
+  extentFor,
+  MAX_EXPANSION,
+  MAX_FILTER_BYTES,
+  MAX_HASHES,
+  MAX_LAYERS,
+  type RedisLayer,
+  type Shape,
+} from './filter-shape.ts';
+import { emptyBytes, filtersOf, PAGE_BYTES } from './filters.ts';
 
 export const REDIS_FILTER_ID = moduleId('MBbloom--', 4);
 /** These options mean a hash of 64 bits, and sizes that are not rounded to powers of two. */
 const USUAL_OPTIONS = 5;
 const NONSCALING = 8;
 const MAX_CAPACITY = 2 ** 31;
-const NO_BITS = Buffer.alloc(PAGE_BYTES);
 
 /** Throws DamagedRdbError unless `isValid`. */
 export function check(isValid: boolean, what: string): void {
@@ -31,7 +38,7 @@ export function check(isValid: boolean, what: string): void {
 }
 
 /** Returns true if a filter can have these layers of Redis. */
-export function areWithinLimits(layers: readonly RedisLayer[]): boolean {
+function areWithinLimits(layers: readonly RedisLayer[]): boolean {
   const sum = (size: 'capacity' | 'bytes'): number => layers.reduce((total, layer) => total + layer[size], 0);
   const isSound = ({ capacity, hashes, bytes }: RedisLayer): boolean =>
     capacity > 0 && bytes > 0 && hashes > 0 && hashes <= MAX_HASHES + MAX_LAYERS;
@@ -39,11 +46,34 @@ export function areWithinLimits(layers: readonly RedisLayer[]): boolean {
   return fits && layers.every(isSound);
 }
 
+/** Returns true if a filter of Redis with these option bits can be used. */
+export function areKnownOptions(options: number): boolean {
+  return options === USUAL_OPTIONS || options === USUAL_OPTIONS + NONSCALING;
+}
+
+/** Returns the shape of a filter that begins with these layers of Redis, given Redis's option bits and expansion. */
+export function shapeWithLayers(redisLayers: readonly RedisLayer[], options: number, growth: number): Shape {
+  const last = redisLayers.at(-1)!;
+  const expansion = options === USUAL_OPTIONS ? Math.min(growth, MAX_EXPANSION) : 0;
+  const capacity = Math.min(last.capacity * Math.max(expansion, 1), MAX_CAPACITY);
+  return { redisLayers, capacity, expansion, hashes: Math.min(last.hashes + 1, MAX_HASHES) };
+}
+
+/** Returns true if a filter can have this shape and number of items, which come from a file or a client. */
+export function isValidFilter(shape: Shape, items: number): boolean {
+  const { capacity, expansion, hashes, redisLayers = [] } = shape;
+  if (capacity <= 0 || capacity >= 2 ** 32 || expansion > MAX_EXPANSION || hashes <= 0 || hashes > MAX_HASHES)
+    return false;
+  if (!areWithinLimits(redisLayers)) return false;
+  const extent = extentFor(shape, items);
+  return extent.layers > 0 && items <= extent.capacity;
+}
+
 /** Yields after each page. Throws ForeignValueError for a filter with other options, or beyond Skein's limits. */
 export function* readRedisFilter(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const [items, count, options, growth] = Array.from({ length: 4 }, () => readNumberPart(from));
   const refuse = (what: string): never => refuseModuleValue(REDIS_FILTER_ID, `a Bloom filter ${what}`);
-  if (options !== USUAL_OPTIONS && options !== USUAL_OPTIONS + NONSCALING) refuse(`has the unknown options ${options}`);
+  if (!areKnownOptions(options)) refuse(`has the unknown options ${options}`);
   check(count > 0, 'no layer');
   const redisLayers: RedisLayer[] = [];
   const rows: Buffer[] = [];
@@ -57,10 +87,7 @@ export function* readRedisFilter(from: RdbReader, sink: ValueSink): Generator<vo
     readNumberPart(from);
   }
   expectPart(from, 'end');
-  const last = redisLayers.at(-1)!;
-  const expansion = options === USUAL_OPTIONS ? Math.min(growth, MAX_EXPANSION) : 0;
-  const capacity = Math.min(last.capacity * Math.max(expansion, 1), MAX_CAPACITY);
-  const shape = { redisLayers, capacity, expansion, hashes: Math.min(last.hashes + 1, MAX_HASHES) };
+  const shape = shapeWithLayers(redisLayers, options, growth);
   const extent = extentFor(shape, 0);
   sink.reserve(emptyBytes(extent));
   sink.keep({ root: filtersOf(sink.ks).create(shape, Math.min(items, extent.capacity)), encoding: 0 });
@@ -79,21 +106,14 @@ function readSizes(from: RdbReader): RedisLayer {
   return { capacity, hashes, bytes: readNumberPart(from) / 8 };
 }
 
-/** Copies the layers into the filter's row of bits. A page without a set bit gets no block. */
+/** Copies the layers into the filter's row of bits. */
 function* copyBits(rows: readonly Buffer[], { ks, root, reserve }: ValueSink): Generator<void, void> {
-  const filters = filtersOf(ks);
   let offset = 0;
   for (const row of rows) {
     for (let at = 0; at < row.length; yield) {
-      const [page, start] = [Math.floor(offset / PAGE_BYTES), offset % PAGE_BYTES];
-      const part = row.subarray(at, at + PAGE_BYTES - start);
-      at += part.length;
-      offset += part.length;
-      if (part.equals(NO_BITS.subarray(0, part.length))) continue;
       reserve(PAGE_BYTES);
-      const block = filters.page(root, page) || filters.addPage(root, page);
-      ks.arena.willChangePart(block, start, part.length);
-      part.copy(ks.arena.bytesOf(block, pageLength(filters.word(root, ROOT.bytes), page)), start);
+      at += filtersOf(ks).writeInPage(root, offset + at, row.subarray(at));
     }
+    offset += row.length;
   }
 }

@@ -26,6 +26,7 @@ import {
   jsonDel,
   jsonNumincrby,
   jsonNummultby,
+  jsonNumpowby,
   jsonStrappend,
   jsonToggle,
 } from './commands/change-values.ts';
@@ -155,6 +156,7 @@ const WRITES = [
   change('json.toggle', 3, jsonToggle, 'Negates the booleans at a path.', [KEY, PATH], { since: '2.0.0' }),
   change('json.numincrby', 4, jsonNumincrby, 'Adds to the numbers at a path.', NUMBER),
   change('json.nummultby', 4, jsonNummultby, 'Multiplies the numbers at a path.', NUMBER),
+  change('json.numpowby', 4, jsonNumpowby, 'Raises the numbers at a path to a power.', NUMBER),
   grow('json.strappend', -3, jsonStrappend, 'Appends to the strings at a path.', [...KEY_AND_PATH, VALUE]),
   grow('json.arrappend', -4, jsonArrappend, 'Appends values to the arrays at a path.', [KEY, PATH, VALUES]),
   grow('json.arrinsert', -5, jsonArrinsert, 'Inserts values into the arrays at a path.', [

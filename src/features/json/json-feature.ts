@@ -12,5 +12,4 @@ export const JSON_DOCUMENTS: Feature = {
   settingsTitle: 'JSON',
   aclCategories: ['json'],
   commands: JSON_COMMANDS,
-  missingCommands: [[/^json\.numpowby$/, 'Skein has JSON.NUMINCRBY and JSON.NUMMULTBY']],
 };

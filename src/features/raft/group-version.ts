@@ -12,7 +12,7 @@ import type { Members } from './core/raft-types.ts';
 /** Programs of this version announce nothing. */
 export const FIRST_VERSION = 1;
 /** The highest version that this program understands. */
-export const OWN_VERSION = 4;
+export const OWN_VERSION = 5;
 
 /** Returns the version of a group, given the members of its region 0. */
 export function versionOf(members: Members): number {

@@ -18,7 +18,7 @@ const PRESENT = planted([]);
 const earlierMain = process.env['EARLIER_SKEIN'];
 const EARLIER = earlierMain
   ? { ...PRESENT, command: { ...SKEIN, args: [earlierMain] } }
-  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 4', replacement: 'OWN_VERSION = 1' }]);
+  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 5', replacement: 'OWN_VERSION = 1' }]);
 const OPTIONS = { ...PATIENT, 'raft-election-timeout': 1500 };
 
 /** It begins like the value of a module, and has no checksum. */
@@ -59,15 +59,15 @@ test('the version rises when the last member is upgraded, and then keeps the ear
   const firstId = (await raftInfo(first))['raft_node_id'];
   await group.until('the older member', async () => (await raftInfo(second))['raft_older_members'] === firstId);
   expect(await ask(first, 'SET', 'a', 1)).toBe('OK');
-  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '4' });
+  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '5' });
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toEqual(errorLike(/^TRYAGAIN .*until the group has version 2/));
   expect(await raftInfo(second)).toMatchObject({ raft_election_timeout_ms: '1500' });
   await expectOnlyOlderWrites(second);
 
   await first.kill();
   const upgraded = await group.restart(first, PRESENT);
-  await group.until('version 4', async () =>
-    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '4'),
+  await group.until('version 5', async () =>
+    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '5'),
   );
   expect(await ask(upgraded, 'GET', 'a')).toBe('1');
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toBe('OK');
@@ -78,17 +78,17 @@ test('the version rises when the last member is upgraded, and then keeps the ear
   const skeinOptions = { ...CALM, 'raft-join': `127.0.0.1:${second.port}`, 'raft-port': await freePort() };
   const joiner = await ServerProcess.spawn({ ...EARLIER, skeinOptions });
   try {
-    await group.until('the refusal', () => /the group has version 4, but node \d+ knows only/.test(joiner.log()));
+    await group.until('the refusal', () => /the group has version 5, but node \d+ knows only/.test(joiner.log()));
   } finally {
     await joiner.remove();
   }
   expect(await raftInfo(second)).toMatchObject({ raft_voters: '2', raft_learners: '0' });
   await upgraded.kill();
-  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 4');
+  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 5');
 });
 
 test('with a member of version 3 only what came later must wait', async () => {
-  const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 4', replacement: 'OWN_VERSION = 3' };
+  const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 5', replacement: 'OWN_VERSION = 3' };
   const first = await group.add(OPTIONS, planted([plant]));
   const second = await group.add(OPTIONS);
   await group.untilVoters(2);
@@ -98,12 +98,13 @@ test('with a member of version 3 only what came later must wait', async () => {
   expect(await ask(second, 'RESTORE', 'copy', 0, MODULE_PAYLOAD)).toEqual(errorLike(/^ERR DUMP payload/));
   expect(await ask(second, 'RESTORE', 'copy', 0, payloadOf(moduleId('trietype0', 1)))).toEqual(notYet);
   expect(await ask(second, 'FT.SUGADD', 'words', 'a', 1)).toEqual(notYet);
+  expect(await ask(second, 'BF.LOADCHUNK', 'filter', 1, 'x')).toEqual(errorLike(/^TRYAGAIN .*version 5/));
   const create = (line: string) => ask(second, 'FT.CREATE', 'index', ...line.split(' '));
   for (const option of ['LANGUAGE german', 'INDEXALL ENABLE'])
     expect(await create(`${option} SCHEMA t TEXT`)).toEqual(notYet);
   expect(await create('LANGUAGE english SCHEMA language TAG')).toBe('OK');
   await first.kill();
   await group.restart(first, PRESENT);
-  await group.until('version 4', async () => (await raftInfo(second))['raft_group_version'] === '4');
+  await group.until('version 5', async () => (await raftInfo(second))['raft_group_version'] === '5');
   expect(await ask(second, 'FT.SUGADD', 'words', 'a', 1)).toBe(1);
 });

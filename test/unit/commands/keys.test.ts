@@ -85,6 +85,27 @@ describe.each([1, 4])('RENAME, COPY and MOVE in %i shards', (shards) => {
     keyInShard(server, shards - 1, 'to'),
   ];
 
+  it('MOVE with REPLACE overwrites the destination, and is recorded without the option', () => {
+    const server = new InProcess({ shards });
+    const [key] = pair(server);
+    for (const words of [
+      ['SELECT', 1],
+      ['RPUSH', key, 'old'],
+      ['SELECT', 0],
+      ['SET', key, 'new'],
+    ])
+      server.run(...words);
+    server.effects();
+    expect(server.run('MOVE', key, 1, 'other')).toContain('wrong number of arguments');
+    expect([server.run('MOVE', key, 1), server.run('MOVE', key, 1, 'REPLACE')]).toEqual([':0\r\n', ':1\r\n']);
+    expect(server.effects()).toEqual([`0 1 DEL ${key}`, `0 0 MOVE ${key} 1`]);
+    expect([server.run('EXISTS', key), server.run('SELECT', 1), server.run('GET', key)]).toEqual([
+      ':0\r\n',
+      '+OK\r\n',
+      bulk('new'),
+    ]);
+  });
+
   it.each(['short', 'x'.repeat(100_000)])('RENAME moves the value and its expiry', (value) => {
     const server = new InProcess({ shards });
     const [from, to] = pair(server);

@@ -186,7 +186,7 @@ const JSON_RESULTS: [Entry, string][] = [
   ["'OK' | null", 'json.set json.merge'],
   [OK, 'json.mset'],
   ['number', 'json.del json.forget json.clear'],
-  [['(number | null)[]', allExact], 'json.numincrby json.nummultby'],
+  [['(number | null)[]', allExact], 'json.numincrby json.nummultby json.numpowby'],
   [matches('number'), 'json.strlen json.arrlen json.objlen json.arrindex'],
   [matches('number'), 'json.strappend json.arrappend json.arrinsert json.arrtrim'],
   [matches('S[]'), 'json.objkeys'],
@@ -228,11 +228,12 @@ const SEARCH_RESULTS: [Entry, string][] = [
 ];
 
 const BLOOM_RESULTS: [Entry, string][] = [
-  [OK, 'bf.reserve'],
+  [OK, 'bf.reserve bf.loadchunk'],
   ['boolean', 'bf.add bf.exists'],
   ['(boolean | Error)[]', 'bf.madd bf.insert'],
   ['boolean[]', 'bf.mexists'],
   ['number', 'bf.card'],
+  [['{ iterator: number; chunk: Buffer }', named({ iterator: exact, chunk: unchanged })], 'bf.scandump'],
   ['Record<string, number | null>', 'bf.info'],
 ];
 

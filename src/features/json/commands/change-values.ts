@@ -13,7 +13,15 @@ import { LEGACY_ROOT } from '../path/parse-path.ts';
 import { JsonValue } from '../store/json-value.ts';
 import type { CheckedText } from '../text/check-text.ts';
 import { COMMA, decodedLength, QUOTE } from '../text/compact-text.ts';
-import { add, formatNumber, isBeyond64Bits, type JsonNumber, multiply, numberOf } from '../text/exact-numbers.ts';
+import {
+  add,
+  formatNumber,
+  isBeyond64Bits,
+  type JsonNumber,
+  multiply,
+  numberOf,
+  power,
+} from '../text/exact-numbers.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import {
   checkFormat,
@@ -116,6 +124,10 @@ export function jsonNummultby(ctx: CommandContext, _args: Args, reply: ReplyWrit
   calculate(ctx, reply, multiply, JSON_EVENT['json.nummultby']);
 }
 
+export function jsonNumpowby(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  calculate(ctx, reply, power, JSON_EVENT['json.numpowby']);
+}
+
 function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof add, event: KeyEvent): void {
   const path = pathArgument(ctx, 2);
   const text = valueArgument(ctx, 3);
@@ -127,12 +139,13 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
   let hasOverflown = false;
   const results = change.each(path, ' or does not contains a number', isNumber, (value) => {
     let result = operation(numberOf(value), by);
-    if (isBeyond64Bits(result)) [result, hasOverflown] = [afterOverflow(ctx, result), true];
+    if (isBeyond64Bits(result)) [result, hasOverflown] = [afterOverflow(ctx, result, operation), true];
     change.plan.replace(value, plainText(formatNumber(result)));
     return result;
   });
-  // A replay of the command would not know who wrote it.
-  const recordsValue = hasOverflown && ctx.redisVersion > 0;
+  // A replay of the command would not know who wrote it, and the last digit of a power can depend on the platform.
+  const recordsValue =
+    (hasOverflown && ctx.redisVersion > 0) || (operation === power && results.some((one) => one !== null));
   if (recordsValue && !reservePayloadRecord(ctx, ctx.ks, 2 * results.length, change.documentBytes, reply)) return;
   change.commit(event);
   if (recordsValue) ctx.effectValue(1);
@@ -142,10 +155,13 @@ function calculate(ctx: CommandContext, reply: ReplyWriter, operation: typeof ad
   reply.bulkText(path.isLegacy ? texts.at(-1)! : `[${texts.join(',')}]`);
 }
 
-/** A client gets an error. A record does what its writer did: Redis wrapped around, and Skein and Valkey rounded. */
-function afterOverflow(ctx: CommandContext, integer: bigint): JsonNumber {
+/**
+ * A client gets an error. A record does what its writer did: Redis wrapped around, and Skein and Valkey rounded. Only
+ * Redis records powers.
+ */
+function afterOverflow(ctx: CommandContext, integer: bigint, operation: typeof add): JsonNumber {
   if (!ctx.isRecord) throw new JsonError('ERR numeric overflow');
-  return ctx.redisVersion > 0 ? BigInt.asIntN(64, integer) : Number(integer);
+  return ctx.redisVersion > 0 || operation === power ? BigInt.asIntN(64, integer) : Number(integer);
 }
 
 function replyNumber(reply: ReplyWriter, number: JsonNumber): void {

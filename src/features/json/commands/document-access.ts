@@ -23,6 +23,7 @@ import { type CheckedText, checkText } from '../text/check-text.ts';
 export const JSON_EVENT = keyEvents(EVENT_CLASS.module, [
   ...(['json.set', 'json.mset', 'json.merge', 'json.del', 'json.clear', 'json.toggle', 'json.strappend'] as const),
   ...(['json.numincrby', 'json.nummultby', 'json.arrappend', 'json.arrinsert', 'json.arrpop', 'json.arrtrim'] as const),
+  'json.numpowby' as const,
 ]);
 
 export const NO_KEY_ERROR = "ERR could not perform this operation on a key that doesn't exist";

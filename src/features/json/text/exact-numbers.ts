@@ -59,6 +59,20 @@ export function multiply(a: JsonNumber, b: JsonNumber): JsonNumber {
   return typeof a === 'bigint' && typeof b === 'bigint' ? a * b : finite(Number(a) * Number(b));
 }
 
+/**
+ * Returns `a` to the power of `b`, by the same rules as `add`. An integer result beyond 64 bits is exact only in its
+ * lowest 64 bits. Throws JsonError if `a` is an integer and `b` is an integer outside [0, 2^32).
+ */
+export function power(a: JsonNumber, b: JsonNumber): JsonNumber {
+  if (typeof a !== 'bigint' || typeof b !== 'bigint') return finite(Number(a) ** Number(b));
+  if (BigInt.asUintN(32, b) !== b) throw new JsonError('ERR numeric overflow');
+  if (b <= 64n || (a >= -1n && a <= 1n)) return a ** b;
+  // The exact result could have billions of bits.
+  let low = 1n;
+  for (const bit of b.toString(2)) low = BigInt.asUintN(64, low * low * (bit === '1' ? a : 1n));
+  return (1n << 64n) + low;
+}
+
 function finite(result: number): number {
   if (!Number.isFinite(result)) throw new JsonError('ERR result is not a number');
   return result;

@@ -15,9 +15,10 @@ import type { RaftWords } from '../raft-memory.ts';
 const ADDED = {
   3: 'JSON, Bloom filters, vector sets and search indexes',
   4: 'Suggestions, further options of indexes and further values of modules',
+  5: 'Chunks of Bloom filters',
 };
 type Version = keyof typeof ADDED;
-const NEWEST: Version = 4;
+const NEWEST: Version = 5;
 /** The forms of values of modules that a program of version 3 reads. */
 const FORMS_OF_VERSION_3 = [moduleId('ReJSON-RL', 3), moduleId('SkeinBlom', 1), moduleId('SkeinVect', 1)];
 /** A payload with the value of a module has its type and the mark of a long number before the id. */
@@ -60,6 +61,7 @@ export function refuseNewerTransaction(raft: RaftWords, multi: Transaction): str
 /** RESTORE is newer only with the value of a module. */
 function versionFor({ parent, spec, payloadArg }: CommandInfo, args: Args): Version | null {
   const { buf, starts, ends } = args;
+  if (spec.name === 'bf.loadchunk') return 5;
   if (spec.name === 'ft.create' && hasNewerOption(args)) return 4;
   if ((parent?.spec ?? spec).module !== undefined) return (spec.group as string) === 'suggestion' ? 4 : 3;
   const [start, end] = [starts[payloadArg], ends[payloadArg]];

@@ -33,6 +33,7 @@ const CASES: LargeCase[] = [
   onCopy('json.toggle', () => ['JSON.TOGGLE', 't', '$.list[*].on']),
   changes('json.numincrby', (i) => [`$.map.k${i}`, 1]),
   changes('json.nummultby', (i) => [`$.list[${i}].id`, 2]),
+  onCopy('json.numpowby', () => ['JSON.NUMPOWBY', 't', '$.list[*].id', 2]),
   changes('json.strappend', () => ['$.list[0].text', '"more text"']),
   changes('json.arrappend', (i) => ['$.list', i]),
   changes('json.arrinsert', (i) => ['$.list', i, i]),

@@ -52,15 +52,14 @@ describe('the commands', () => {
       'BF.RESERVE n 0.1 5 EXPANSION': 'ERR bad expansion',
       'BF.RESERVE n 0.1 5 EXPANSION 32769': 'ERR expansion must be',
       'BF.RESERVE n 0.1 5 EXPANSION 2 NONSCALING': 'ERR nonscaling filters cannot expand',
-      'BF.RESERVE n 0.1 5 TIGHTENING 0.9': 'ERR unknown argument',
+      'BF.INSERT n TIGHTENING 0.9 ITEMS a': 'ERR unknown argument',
       'BF.INSERT n NOCREATE ITEMS a': 'ERR not found',
       'BF.INSERT n CAPACITY 5 ITEMS': 'ERR wrong number',
       'BF.INFO n': 'ERR not found',
       'BF.INFO f x': 'ERR invalid information value',
       'BF.ADD s a': 'WRONGTYPE',
-      'BF.EXISTS s a': 'WRONGTYPE',
+      'BF.CARD s': 'WRONGTYPE',
       'GET f': 'WRONGTYPE',
-      'BF.SCANDUMP f 0': "ERR unknown command 'BF.SCANDUMP': Skein's Bloom filters have a format of their own",
       'cf.add n a': "ERR unknown command 'cf.add': Skein has Bloom filters, but no Cuckoo",
     };
     for (const [line, error] of Object.entries(errors)) expect(server.call(line), line).toContain(`-${error}`);
@@ -95,7 +94,7 @@ describe('the commands', () => {
 
   test('follow the ACL category bloom and maxmemory', () => {
     const server = new BloomServer();
-    expect(server.call('ACL CAT bloom')).toHaveLength(8);
+    expect(server.call('ACL CAT bloom')).toHaveLength(10);
     server.call('ACL SETUSER u on nopass ~* +@all -@bloom');
     expect(server.call('ACL DRYRUN u BF.CARD f')).toContain('no permissions');
     const small = new BloomServer({ settings: { maxmemory: '1' } });
