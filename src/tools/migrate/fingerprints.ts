@@ -9,8 +9,12 @@ const BYTES_BEFORE_THREADS = 1 << 20;
 
 /** The arguments of `PayloadInspector.fingerprint`. */
 export type FingerprintRequest = readonly [payload: string, nowMs: number, isPlain: boolean];
-/** Its result, or what its PayloadError says. */
-export type Fingerprint = string | null | { errorText: string; foreignType: string | null };
+/** What a PayloadError says. */
+export interface Unreadable {
+  readonly errorText: string;
+  readonly foreignType: string | null;
+}
+export type Fingerprint = string | null | Unreadable;
 
 let inspector: PayloadInspector | undefined;
 

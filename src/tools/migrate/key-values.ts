@@ -2,9 +2,19 @@
 import { quoteWord } from '../../config/settings-words.ts';
 import { STREAM_TYPE } from '../../storage/keyspace/data-types/stream-type.ts';
 import { MAX_EXPIRY_MS } from '../../storage/keyspace/entry.ts';
-import { type Fingerprint, Fingerprints, ownInspector } from './fingerprints.ts';
+import { isNewerRdbVersion } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { type CommandCopy, readWithCommands } from './command-copy.ts';
+import { type Fingerprint, Fingerprints, ownInspector, type Unreadable } from './fingerprints.ts';
 import { keyName, type Omissions } from './omissions.ts';
-import { foreignTypeOf, formOf, hasSameBytes, PayloadError } from './payload-inspector.ts';
+import {
+  foreignTypeOf,
+  formOf,
+  hasKnownForm,
+  hasSameBytes,
+  isTimedSet,
+  PayloadError,
+  versionOf,
+} from './payload-inspector.ts';
 import { type KeyBatch, MigrateError, type Peer, type Words } from './peer.ts';
 
 /** The replies to one batch of DUMPs lie in the memory of the source, which must not run short of it. */
@@ -28,6 +38,10 @@ export class KeyValues {
   readonly target: Peer;
   readonly omissions: Omissions;
   readonly aliases: readonly string[] | null;
+  /** The name of the first key whose encoding a replica could neither read nor skip, or null. */
+  unknownEncoding: string | null = null;
+  /** True once a payload of the source has had a newer RDB version than Skein knows. */
+  hasNewerVersion = false;
   private readonly inspector = ownInspector();
   private readonly fingerprints = new Fingerprints();
   /** How far the later of the servers' clocks is ahead of this machine's, in ms. */
@@ -65,16 +79,50 @@ export class KeyValues {
     return parts.map((part) => ({ db, keys: part }));
   }
 
-  /** Returns the values at the source, and notes the omissions. A key is null if it is absent or of an unknown type. */
-  async atSource(batch: KeyBatch): Promise<(Value | null)[]> {
+  /**
+   * Returns the values at the source as payloads that Skein reads, and notes the omissions. A key is null if it is
+   * absent or cannot move. `decodesAll` also finds unknown encodings inside a known form; after the first unknown
+   * encoding that is always done.
+   */
+  async atSource(batch: KeyBatch, decodesAll = false): Promise<(Value | null)[]> {
     const { db, keys } = batch;
-    return (await read(this.source, batch)).map((value, i) => {
-      if (value === null) return null;
-      const foreignType = foreignTypeOf(value.payload);
-      if (foreignType !== null) this.omissions.recordUnknown(db, keys[i], foreignType);
-      else if (named(db, keys[i], () => this.isLossy(value))) this.omissions.recordLossy(db, keys[i]);
-      return foreignType === null ? value : null;
+    const values = await read(this.source, batch);
+    const doubted = [...values.keys()].filter((i) => {
+      if (values[i] === null) return false;
+      this.hasNewerVersion ||= isNewerRdbVersion(versionOf(values[i].payload));
+      return decodesAll || this.unknownEncoding !== null || !hasKnownForm(values[i].payload);
     });
+    const results = await this.fingerprints.of(doubted.map((i) => [values[i]!.payload, 0, true] as const));
+    const failed = doubted.flatMap((i, at) => {
+      const result = results[at];
+      return typeof result === 'string' || result === null ? [] : [{ i, error: result }];
+    });
+    const copies =
+      failed.length === 0
+        ? []
+        : await readWithCommands(
+            this.source,
+            failed.map(({ i }) => keys[i]),
+          );
+    for (const [at, { i, error }] of failed.entries())
+      values[i] = this.rebuilt(db, keys[i], values[i]!, error, copies[at]);
+    for (const [i, value] of values.entries())
+      if (value !== null && named(db, keys[i], () => this.isLossy(value))) this.omissions.recordLossy(db, keys[i]);
+    return values;
+  }
+
+  /** Returns a value whose payload is unreadable with the payload of its copy, or null if there is no copy. */
+  private rebuilt(db: number, key: string, value: Value, error: Unreadable, copy: CommandCopy): Value | null {
+    const { type, commands } = copy;
+    const foreignType = foreignTypeOf(value.payload);
+    if (commands !== null || (foreignType ?? error.foreignType) === null) this.unknownEncoding ??= keyName(db, key);
+    if (commands === null) {
+      this.omissions.recordUnknown(db, key, foreignType ?? `${type}: ${error.errorText}`);
+      return null;
+    }
+    if (copy.isLossy || isTimedSet(value.payload)) this.omissions.recordLossy(db, key);
+    const payload = named(db, key, () => this.inspector.payloadAfter(key, commands));
+    return payload === null ? null : { ...value, payload };
   }
 
   /**

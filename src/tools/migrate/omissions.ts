@@ -24,9 +24,9 @@ export function examples(names: Iterable<string>): string {
 
 /** Collects them during a run, each key once. It only reports: the caller must ask for `obstacles`. */
 export class Omissions {
-  /** Keys of types that Skein does not have. */
-  private readonly unknown = new Set<string>();
-  /** Keys with field expiry times, idempotent producers or nacked entries that the target cannot hold. */
+  /** Keys of types that Skein does not have: the line of the report for each name. */
+  private readonly unknown = new Map<string, string>();
+  /** Keys with field or member expiry times, idempotent producers or nacked entries that the target cannot hold. */
   private readonly lossy = new Set<string>();
   /** How many of each kind have been listed. */
   private listed = { unknown: 0, lossy: 0 };
@@ -40,7 +40,8 @@ export class Omissions {
   }
 
   recordUnknown(db: number, key: string, type: string): void {
-    this.unknown.add(`${keyName(db, key)} (${type})`);
+    const name = keyName(db, key);
+    if (!this.unknown.has(name)) this.unknown.set(name, `${name} (${type})`);
   }
 
   recordLossy(db: number, key: string): void {
@@ -71,9 +72,9 @@ export class Omissions {
   /** Prints what was found since the last call. */
   list(): void {
     const { unknown, lossy, listed } = this;
-    showLines('Left out, because Skein does not have their type', [...unknown].slice(listed.unknown));
+    showLines('Left out, because Skein does not have their type', [...unknown.values()].slice(listed.unknown));
     showLines(
-      'Without their field expiry times, idempotent producers or nacked entries',
+      'Without their field or member expiry times, idempotent producers or nacked entries',
       [...lossy].slice(listed.lossy),
     );
     this.listed = { unknown: unknown.size, lossy: lossy.size };
@@ -91,11 +92,11 @@ export class Omissions {
     const obstacles: string[] = [];
     if (unknown.size > 0 && !options.skipsUnknownTypes)
       obstacles.push(
-        `Skein does not have the type of ${counted(unknown.size, 'keys')}: ${examples(unknown)}. --skip-unknown-types leaves them out.`,
+        `Skein does not have the type of ${counted(unknown.size, 'keys')}: ${examples(unknown.values())}. --skip-unknown-types leaves them out.`,
       );
     if (lossy.size > 0 && !options.acceptsLosses)
       obstacles.push(
-        `The target cannot hold the field expiry times, idempotent producers or nacked entries of ${counted(lossy.size, 'keys')}: ` +
+        `The target cannot hold the field or member expiry times, idempotent producers or nacked entries of ${counted(lossy.size, 'keys')}: ` +
           `${examples(lossy)}. --accept-losses moves them without these.`,
       );
     for (const [{ name, advice }, { sentence }] of this.missing)

@@ -2,13 +2,18 @@
  * Looks into DUMP payloads, with the reader and writer of the server. Two servers write different bytes for one value,
  * because encodings, compression and the order of elements differ.
  */
-import { dataTypeOf } from '../../storage/keyspace/data-type-table.ts';
+import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
+import { ANY_SHARD, FROM_FILE, RecordApplier } from '../../engine/dispatch/record-applier.ts';
+import { takeReplyError } from '../../engine/dispatch/record-errors.ts';
+import { Args } from '../../resp/args.ts';
+import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { dataTypeOf, isKnownRdbType } from '../../storage/keyspace/data-type-table.ts';
 import { NO_EXPIRY, TYPE_HASH, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { isForeignRdbType, skipForeignValue } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { isLossyIn, isPayload, PAYLOAD_TAIL_BYTES, payloadOf } from '../../storage/keyspace/rdb/rdb-payload.ts';
-import { isValkeyVersion, RDB_TYPE, rdbTypeOf } from '../../storage/keyspace/rdb/rdb-types.ts';
+import { isValkeyVersion, RDB_TYPE, rdbTypeOf, VALKEY_FORM } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { ForeignValueError } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { RdbValueReader, READ } from '../../storage/keyspace/rdb/rdb-value-reader.ts';
 import { DIGEST_BYTES, mixInto, xorInto } from '../../storage/keyspace/value-digest.ts';
@@ -16,22 +21,41 @@ import { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { STREAM_LAST_ID } from '../../storage/types/streams/stream-value.ts';
 import { OfflineData } from '../check/offline-data.ts';
+import type { Words } from './peer.ts';
 
 const KEY = Buffer.from('k');
 const BLOCKS_PER_STEP = 4096;
 /** Forms that may have what a dialect lacks. */
 const RICH_FORMS: readonly number[] = [RDB_TYPE.hashWithExpiries, RDB_TYPE.hashOfValkey, RDB_TYPE.streamListpacks5];
+/** Sets whose members have expiry times: those of Redis 8.12, and that of Valkey's RDB version 82. */
+const TIMED_SET_FORMS: readonly number[] = [34, 35, VALKEY_FORM + 24];
 
-/** A payload is damaged, of a later version, or too large for this machine. */
+/** A payload is damaged, of an unknown form, or too large for this machine. */
 export class PayloadError extends Error {
   /** The type of a value that may be sound, but has something which Skein lacks. */
   foreignType: string | null = null;
 }
 
-/** Returns the RDB_TYPE of a payload, which is a byte string. */
-export function formOf(payload: string): number {
+/** Returns the RDB version of a payload, which is a byte string. */
+export function versionOf(payload: string): number {
   const at = payload.length - PAYLOAD_TAIL_BYTES;
-  return rdbTypeOf(payload.charCodeAt(0), isValkeyVersion(payload.charCodeAt(at) | (payload.charCodeAt(at + 1) << 8)));
+  return payload.charCodeAt(at) | (payload.charCodeAt(at + 1) << 8);
+}
+
+/** Returns the RDB_TYPE of a payload. */
+export function formOf(payload: string): number {
+  return rdbTypeOf(payload.charCodeAt(0), isValkeyVersion(versionOf(payload)));
+}
+
+/** Returns true if Skein has a reader for the payload's RDB_TYPE and module id. The rest is not looked at. */
+export function hasKnownForm(payload: string): boolean {
+  const form = formOf(payload);
+  return form === RDB_TYPE.string || isKnownRdbType(form, readerOf(Buffer.from(payload.slice(0, 32), 'latin1')));
+}
+
+/** Returns true if the payload is of a set whose members have expiry times, which Skein lacks. */
+export function isTimedSet(payload: string): boolean {
+  return TIMED_SET_FORMS.includes(formOf(payload));
 }
 
 /** Returns true if two payloads differ at most in the version of their writer. */
@@ -53,7 +77,10 @@ function readerOf(payload: Buffer): RdbReader {
 
 /** Holds one value at a time. All methods throw PayloadError. */
 export class PayloadInspector {
-  private readonly ks: Keyspace = new OfflineData({ shards: 1 }, 1).access.spaces[0];
+  private readonly data = new OfflineData({ shards: 1 }, 1);
+  private readonly ks: Keyspace = this.data.access.spaces[0];
+  private readonly applier = new RecordApplier(this.data.executor, FROM_FILE);
+  private readonly reply = new ReplyWriter();
   private readonly value = new RdbValueReader(this.ks);
 
   /** Returns true if a server of this dialect cannot hold all of the value. */
@@ -68,6 +95,31 @@ export class PayloadInspector {
       const { buf, pos } = payloadOf(this.ks, h, true, dialect);
       return buf.toString('latin1', 0, pos);
     });
+  }
+
+  /** Returns the payload of the value that the commands create at `key`, or null if they leave no key. */
+  payloadAfter(key: string, commands: readonly Words[]): string | null {
+    const { ks } = this;
+    const name = Buffer.from(key, 'latin1');
+    const find = (): number => ks.find(0, ks.hasher.hash(name, 0, name.length), name, 0, name.length);
+    try {
+      for (const words of commands) this.run(Args.ofList(words));
+      if (find() === 0) return null;
+      const { buf, pos } = payloadOf(ks, find(), true);
+      return buf.toString('latin1', 0, pos);
+    } finally {
+      if (find() !== 0) ks.remove(0, find());
+      while (ks.values.freeStep(BLOCKS_PER_STEP));
+    }
+  }
+
+  private run(args: Args): void {
+    const { applier, reply, data } = this;
+    const command = data.executor.commands.lookupOwn(args);
+    const refusal = applier.route(command, args, 0, ANY_SHARD);
+    if (refusal === null) applier.apply(command!, args, 0, reply, data.access.stateBits(), FIRST_ATTEMPT);
+    const error = refusal ?? takeReplyError(reply);
+    if (error !== null) throw new PayloadError(`${args.text(0)} fails with ${error}`);
   }
 
   /**
@@ -141,8 +193,7 @@ export class PayloadInspector {
   private withValue<T>(payload: string, use: (h: number) => T): T {
     const { ks, value } = this;
     const bytes = Buffer.from(payload, 'latin1');
-    if (!isPayload(bytes, 0, bytes.length))
-      throw new PayloadError('its version is not known, or its checksum is wrong');
+    if (!isPayload(bytes, 0, bytes.length)) throw new PayloadError('its version is invalid, or its checksum is wrong');
     const from = readerOf(bytes);
     const outcome = value.read(formOf(payload), from);
     if (outcome === READ.outOfMemory) throw new PayloadError('this machine has too little memory');

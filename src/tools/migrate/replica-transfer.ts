@@ -24,6 +24,9 @@ const MAX_FULL_SYNCS = 3;
 /** More differences are not caused by writes on their way. */
 const MAX_SUSPECTS = 1_000_000;
 
+/** The target cannot load the source's snapshot, or cannot apply one of its commands. */
+export class CannotFollowError extends MigrateError {}
+
 /** `prepare` waits for the target and compares; `complete` needs the source paused, and throws if keys still differ. */
 export class ReplicaTransfer implements Transfer {
   readonly interim =
@@ -109,6 +112,7 @@ export class ReplicaTransfer implements Transfer {
   async release(): Promise<void> {
     const { target } = this.values;
     await target.ask('REPLICAOF', 'NO', 'ONE');
+    target.isReadOnly = false;
     for (const { name, afterwards } of this.plan.targetSettings) await target.ask('CONFIG', 'SET', name, afterwards);
   }
 
@@ -176,7 +180,7 @@ export class ReplicaTransfer implements Transfer {
     const state = await this.values.target.info('replication');
     if (state.get('role') !== 'slave') throw new MigrateError('The target is no longer a replica.');
     const error = state.get('master_apply_error');
-    if (error !== undefined) throw new MigrateError(`The target cannot follow the source: ${error}`);
+    if (error !== undefined) throw new CannotFollowError(`The target cannot follow the source: ${error}`);
     return state;
   }
 

@@ -10,8 +10,8 @@ import { MIGRATE_USAGE, type MigrateOptions, parseMigrateOptions } from './migra
 import { flushed, isConfirmed, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
 import { MigrateError, Peer } from './peer.ts';
-import { isFollowing, planReplica, sourceAddress } from './replica-plan.ts';
-import { ReplicaTransfer } from './replica-transfer.ts';
+import { isFollowing, planReplica, type ReplicaPlan, sourceAddress } from './replica-plan.ts';
+import { CannotFollowError, ReplicaTransfer } from './replica-transfer.ts';
 import { ScanTransfer } from './scan-transfer.ts';
 import {
   clockLeadMs,
@@ -52,12 +52,12 @@ async function migrate(options: MigrateOptions): Promise<void> {
   const leads = [await clockLeadMs(source), await clockLeadMs(target)];
   const values = new KeyValues(source, target, new Omissions(options), Math.max(...leads), options.aliases);
   showSentences('Notes', await notesForOperator(source, target, Math.abs(leads[0] - leads[1])));
-  const transfer = await chooseTransfer(values, options);
+  const chosen = await chooseTransfer(values, options);
   if (options.onlyChecks) {
     values.omissions.list();
     return say('Nothing stands in the way. Nothing was changed.');
   }
-  await transfer.prepare();
+  const transfer = await prepared(chosen, values, options);
   values.omissions.list();
   refuseNewOmissions(values);
   if (options.handsOver || (await isConfirmedAwake(values))) await handOver(transfer, values, options);
@@ -68,8 +68,8 @@ async function migrate(options: MigrateOptions): Promise<void> {
 async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promise<Transfer> {
   const { source, target } = values;
   const resumes = isFollowing(target, await sourceAddress(source, target, options));
-  const plan = options.method === 'scan' ? 'you have chosen it' : await planReplica(source, target, options);
-  const obstacles = await unfitTarget(source, target, options, resumes);
+  const obstacles = [...(await unfitTarget(source, target, options, resumes)), ...(await surveyKeys(values))];
+  const plan = await choosePlan(values, options);
   if (typeof plan === 'string' && options.method === 'replica')
     obstacles.push(`The method replica is not possible: ${plan}.`);
   if (typeof plan === 'string' && resumes)
@@ -78,7 +78,6 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   const [refusal] = await source.tryAll([['CLIENT', 'PAUSE', 'no-timeout', 'WRITE']]);
   if (options.pauses && !refusal.text.includes('not an integer'))
     obstacles.push('The source forbids CLIENT PAUSE. Add --no-pause, and stop its writers before the hand-over.');
-  obstacles.push(...(await surveyKeys(values)));
   await surveyState(values);
   showSentences('Method', [
     typeof plan === 'string'
@@ -87,6 +86,33 @@ async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promi
   ]);
   refuse([...obstacles, ...values.omissions.obstacles()]);
   return typeof plan === 'string' ? new ScanTransfer(values, options.replaces) : new ReplicaTransfer(values, plan);
+}
+
+/** Returns the plan for the method replica, or the reason for the method scan. */
+async function choosePlan(values: KeyValues, options: MigrateOptions): Promise<ReplicaPlan | string> {
+  if (options.method === 'scan') return 'you have chosen it';
+  if (values.unknownEncoding === null) return planReplica(values.source, values.target, options);
+  return `a replica could not read the encoding of ${values.unknownEncoding}. Such values are read with ordinary commands`;
+}
+
+/**
+ * Prepares the transfer and returns it. A snapshot or the replication stream can have opcodes and commands that no DUMP
+ * shows. If the target cannot apply them, the method scan takes over, unless the operator has chosen the method.
+ */
+async function prepared(transfer: Transfer, values: KeyValues, { method }: MigrateOptions): Promise<Transfer> {
+  try {
+    await transfer.prepare();
+    return transfer;
+  } catch (error) {
+    if (!(error instanceof CannotFollowError) || method !== null) throw error;
+    say(
+      `${error.message} Going on with the method scan: during the hand-over, writes wait until all keys are compared.`,
+    );
+  }
+  await transfer.release();
+  const scan = new ScanTransfer(values, true);
+  await scan.prepare();
+  return scan;
 }
 
 function refuse(obstacles: readonly string[]): void {

@@ -111,8 +111,8 @@ export async function unfitTarget(
 }
 
 /**
- * Finds the keys that cannot move completely, and notes them as omissions. Returns an obstacle if the target lacks one
- * of Skein's types.
+ * Finds the keys that cannot move completely, and notes them as omissions. The values of another server are decoded
+ * with the readers of the move. Returns obstacles if the target lacks one of Skein's types, or refuses the RDB version.
  */
 export async function surveyKeys(values: KeyValues): Promise<string[]> {
   const { source, target, omissions } = values;
@@ -127,12 +127,18 @@ export async function surveyKeys(values: KeyValues): Promise<string[]> {
       if (!known.has(type)) omissions.recordUnknown(db, keys[i], type);
       else if (lacking.has(type)) stranded.push(`${keyName(db, keys[i])} (${type})`);
     }
-    if (!mayLose) continue;
-    const rich = keys.filter((_, i) => types[i] === 'hash' || types[i] === 'stream');
-    for (const part of await values.split({ db, keys: rich })) await values.atSource(part);
+    if (source.isSkein && !mayLose) continue;
+    const read = keys.filter((_, i) => !source.isSkein || types[i] === 'hash' || types[i] === 'stream');
+    for (const part of await values.split({ db, keys: read })) await values.atSource(part, !source.isSkein);
   }
-  if (stranded.length === 0) return [];
-  return [`The target cannot read the type of ${counted(stranded.length, 'keys')}: ${examples(stranded)}.`];
+  const obstacles: string[] = [];
+  if (stranded.length > 0)
+    obstacles.push(`The target cannot read the type of ${counted(stranded.length, 'keys')}: ${examples(stranded)}.`);
+  if (values.hasNewerVersion && (await target.setting('rdb-version-check')) === 'strict')
+    obstacles.push(
+      'The source has a newer RDB version than the target knows. Set rdb-version-check relaxed at the target.',
+    );
+  return obstacles;
 }
 
 /** Returns true if Skein reads a form in which this server writes values with the type's name. */
