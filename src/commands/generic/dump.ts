@@ -152,7 +152,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 /** Returns Redis's error for a payload that cannot be read. For a newer RDB version it adds what is unknown. */
 function formatError({ damage }: RdbValueReader, version: number): string {
   if (!isNewerRdbVersion(version) || !(damage instanceof UnknownRdbError)) return BAD_FORMAT;
-  return `${BAD_FORMAT}: ${rdbVersionName(version)}: ${damage.message}. Copy the key with skein migrate`;
+  return `${BAD_FORMAT}: ${rdbVersionName(version)}: ${damage.message}. Copy the key as docs/guide/moving.md describes`;
 }
 
 /** Creates key argument 1, which must be absent, and returns its entry. */

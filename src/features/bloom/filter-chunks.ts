@@ -1,6 +1,6 @@
 /**
- * BF.SCANDUMP and BF.LOADCHUNK. The chunk with the iterator 1 is a header. Any other chunk is a part of the row of bits,
- * and its iterator is the offset of its end plus 1. All numbers are little-endian.
+ * BF.SCANDUMP and BF.LOADCHUNK. The chunk with the iterator 1 is a header. Any other chunk is a part of the row of
+ * bits, and its iterator is the offset of its end plus 1. All numbers are little-endian.
  *
  *   Skein's header   "SkeinBlom" | capacity | expansion | hashes | items | per layer of Redis: capacity, hashes, bytes (4 each)
  *   Redis's header   items (8) | layers (4) | options (4) | expansion (4) | layer …
@@ -8,6 +8,7 @@
  *
  * Both headers are read. Only Skein's is written, so that Redis refuses bits that were set with another hash.
  */
+import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
@@ -89,7 +90,7 @@ function chunkAt(ks: Keyspace, root: number, offset: number): [iterator: number,
     parts.push(ks.arena.bytesOf(block, pageLength(bytes, page)).subarray(page === first ? offset % PAGE_BYTES : 0));
     end = page * PAGE_BYTES + pageLength(bytes, page);
   }
-  return [end + 1, Buffer.concat(parts)];
+  return [end + 1, joinBuffers(parts)];
 }
 
 export function bfScandump(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -114,7 +114,7 @@ describe('corrupted payloads', () => {
     expect(server.run('DEBUG', 'SET-SKIP-CHECKSUM-VALIDATION', 1)).toBe('+OK\r\n');
     expect(tryPayload(payload)).toBe(true);
     // The version is still checked.
-    payload[payload.length - 10] = 99;
+    payload.writeUInt16LE(1000, payload.length - 10);
     expect(server.run('RESTORE', 'k', 0, payload)).toMatch(/^-ERR DUMP payload version or checksum/);
     expect(server.run('DEBUG', 'SET-SKIP-CHECKSUM-VALIDATION', 0)).toBe('+OK\r\n');
     expect(server.run('RESTORE', 'k', 0, payload)).toMatch(/^-ERR DUMP payload version or checksum/);

@@ -14,15 +14,16 @@ export class UnknownRdbError extends DamagedRdbError {
 
 /** Commands are compatible where file formats are not. */
 export const ADVICE_FOR_NEWER_FILES =
-  'Copy the keys from the running server with `skein migrate`. Or let that server write commands instead (CONFIG SET ' +
-  'aof-use-rdb-preamble no, CONFIG SET appendonly yes, BGREWRITEAOF), then start Skein with its append-only files.';
+  'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
+  'BGREWRITEAOF), then start Skein with its append-only files. Or copy the keys from it while it runs ' +
+  '(docs/guide/moving.md).';
 export const ADVICE_FOR_STRICT_CHECK =
   'With `rdb-version-check relaxed` it is loaded if all its opcodes and types are known.';
 export const ADVICE_FOR_MODULES =
   'Skein cannot load modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
 const ADVICE_FOR_OPCODES =
   'Redis Enterprise and newer servers write opcodes of their own. If such a server wrote the file, copy the keys from ' +
-  'it with `skein migrate` while it runs. Otherwise take another copy of the file, or a backup.';
+  'it while it runs (docs/guide/moving.md). Otherwise take another copy of the file, or a backup.';
 export const ADVICE_TO_SKIP = 'Or set `skip-unknown-types yes`, which leaves them out and lists them in the log.';
 const ADVICE_FOR_FOREIGN_VALUES = `Skein does not have this type: delete such keys on the server that wrote the file, and save again. ${ADVICE_TO_SKIP}`;
 
