@@ -23,6 +23,11 @@ export function fieldCount(args: Args, at: number, step: number, notPositive: st
     reply.error(MISPLACED);
     return 0;
   }
+  return countAfter(args, at, step, notPositive, reply);
+}
+
+/** Works like `fieldCount`, whatever the word at `at` is. */
+export function countAfter(args: Args, at: number, step: number, notPositive: string, reply: ReplyWriter): number {
   const count = at + 1 < args.count ? parseLong(args.buf, args.starts[at + 1], args.ends[at + 1]) : Number.NaN;
   if (!(count > 0)) {
     reply.error(notPositive);

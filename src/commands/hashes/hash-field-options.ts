@@ -7,7 +7,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, replyValueAt, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
-import { FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
+import { countAfter, FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
 import { FieldOutcomes, giveExpiry, persistField, reserveForExpiries } from './hash-field-expiry.ts';
 import { openNew, setPair } from './hash-write.ts';
 
@@ -138,7 +138,8 @@ function replyValue(ctx: CommandContext, args: Args, arg: number, reply: ReplyWr
 
 export function hgetdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!writeHash(ctx, reply)) return;
-  const count = fieldCount(args, 2, 1, NOT_POSITIVE, reply);
+  // Valkey 9.1 accepts any word in place of FIELDS, and keeps it in its record.
+  const count = (ctx.isRecord ? countAfter : fieldCount)(args, 2, 1, NOT_POSITIVE, reply);
   if (count === 0) return;
   if (ctx.entry === 0) return replyValues(ctx, args, 4, count, reply);
   const { hashes } = ctx.ks.values;

@@ -55,8 +55,9 @@ function libraryBudget(ctx: CommandContext): number | null {
 }
 
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const mayReplace = args.count > 3 && args.equalsIgnoreCase(2, 'replace');
-  if (args.count > (mayReplace ? 4 : 3)) return reply.error(`ERR Unknown option given: ${args.text(2)}`);
+  for (let i = 2; i < args.count - 1; i++)
+    if (!args.equalsIgnoreCase(i, 'replace')) return reply.error(`ERR Unknown option given: ${args.text(i)}`);
+  const mayReplace = args.count > 3;
   const code = args.bytes(args.count - 1);
   const { scripting } = ctx;
   if (ctx.replaysRecords) return replayLoad(ctx, code, reply);

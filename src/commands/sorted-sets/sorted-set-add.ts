@@ -31,7 +31,6 @@ let scores = new Float64Array(256);
 
 /** Returns the flag of the option at argument `i`, or 0 if it is none. */
 function optionAt(args: Args, i: number): number {
-  if (args.length(i) > 4) return 0;
   if (args.equalsIgnoreCase(i, 'nx')) return ONLY_NEW;
   if (args.equalsIgnoreCase(i, 'xx')) return ONLY_PRESENT;
   if (args.equalsIgnoreCase(i, 'ch')) return CHANGED;

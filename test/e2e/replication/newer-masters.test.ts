@@ -6,6 +6,7 @@ import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type ReferenceName, referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
+import { LIBRARY } from '../fuzz/argument-values.ts';
 import { TIMEOUT_MS, untilShown } from './info-waits.ts';
 import { infoBecomes, infoField } from './scripted-master.ts';
 
@@ -17,13 +18,19 @@ afterEach(() => servers.removeAll());
  * agree.
  */
 const BOTH = ['RPUSH l a b c', 'LSET l 4294967296 x', 'LSET l 9223372036854775807 y', '? LRANGE l 0 -1'];
-const ZERO_BYTES = ['ZADD z NX\0x 1 a', '? ZSCORE z a', 'SORT l ALPHA STORE\0x sorted', '? LLEN sorted'];
+const ZERO_BYTES = [
+  'ZADD z NX\0x 1 a',
+  'ZADD z INCR\0x 1 a',
+  '? ZSCORE z a',
+  'SORT l ALPHA STORE\0x sorted',
+  '? LLEN sorted',
+];
 const LINES: Record<string, string[]> = {
   'redis-8.8': ['SET u 1', 'SET u 2 IFEQ 1 XX', '? GET u', 'SET u 3 IFNE 1 IFNE 1', 'SET v 4 IFNE 1 NX', '? MGET u v'],
   'valkey-9.1': [
     ...['HSET h a 1 b 2 c 3', 'HPEXPIREAT h 140737488355328 FIELDS 1 a', 'HSETEX h PXAT 281474976710661 FIELDS 1 b 3'],
     ...['? HPEXPIRETIME h FIELDS 2 a b', 'HPEXPIREAT h 4611686018427387904 FIELDS 1 c', '? HMGET h a b c'],
-    ...['MSETEX 1 m 1 EX 1000 EX 2000', '? PEXPIRETIME m'],
+    ...['MSETEX 1 m 1 EX 1000 EX 2000', '? PEXPIRETIME m', 'HGETDEL h other 1 a', '? HLEN h'],
   ],
 };
 
@@ -43,6 +50,7 @@ for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
     const lines = [...BOTH, ...ZERO_BYTES, ...LINES[name]].map((line) => line.split(' '));
     const reads = lines.filter(([first]) => first === '?').map((words) => words.slice(1));
     for (const words of lines) if (words[0] !== '?') await master.must(...words);
+    await master.must('FUNCTION', 'LOAD', 'REPLACE', 'REPLACE', LIBRARY);
     const expected = await master.pipeline(reads);
     await master.must('WAIT', 1, TIMEOUT_MS / 10);
     expect(await infoField(replica, 'master_apply_error')).toBeUndefined();
