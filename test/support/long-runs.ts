@@ -15,6 +15,10 @@ const LONG_RUNS: NamedRuns = {
     'random commands against -t restart, replica or raft, for FUZZ_SECONDS (300)',
     `FUZZ_SECONDS=\${FUZZ_SECONDS:-300} ${vitest('e2e/fuzz/records')}`,
   ],
+  'fuzz-masters': [
+    'random commands with odd arguments at a master, -t redis-8.8 or valkey-9.1, that Skein follows, for FUZZ_SECONDS (3600)',
+    `FUZZ_SECONDS=\${FUZZ_SECONDS:-3600} ${vitest('e2e/fuzz/peer-masters')}`,
+  ],
   'life-cycle': [
     'LIFE_CYCLE_MB (8,000) of all types through restarts, a sync, a migration and Raft; needs 2.5 times as much memory',
     `LIFE_CYCLE_MB=\${LIFE_CYCLE_MB:-8000} ${vitest('e2e/life-cycle')}`,

@@ -127,7 +127,7 @@ export class CommandGenerator {
     if (/^(num|nargs)/.test(argument.name)) return [String(context.repeats)];
     if (argument.name === 'sha1') return [payloads.scriptSha];
     if (argument.name === 'serialized-value')
-      return [command.spec.group === 'scripting' ? payloads.libraries : this.payload(context)];
+      return [command.spec.group === 'scripting' ? payloads.libraries : this.payload(context.extremeShare)];
     return [valueFrom(poolOf(command.fullName, argument), choice, context.extremeShare)];
   }
 
@@ -145,7 +145,7 @@ export class CommandGenerator {
    * Some payloads have a changed byte and a correct checksum: what RESTORE accepts of them must be saved and loaded,
    * too.
    */
-  private payload({ extremeShare }: LineContext): string {
+  protected payload(extremeShare: number): string {
     const { choice } = this;
     const payload = choice.one(this.payloads.values);
     if (!choice.chance(extremeShare)) return payload;

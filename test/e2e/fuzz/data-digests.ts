@@ -3,6 +3,7 @@
  * groups and the counters of streams, and it cannot skip keys that are not journalled or that expire meanwhile.
  */
 import { inspect } from 'node:util';
+import { MAX_EXPIRY_MS } from '../../../src/storage/keyspace/entry.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -31,7 +32,7 @@ const ABSENT = -2;
 
 const show = (value: unknown): string =>
   inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null, maxStringLength: null });
-const expiryOf = (reply: Reply): number => (Number(reply) < 0 ? Infinity : Number(reply));
+const expiryOf = (reply: Reply): number => (Number(reply) < 0 ? Infinity : Math.min(Number(reply), MAX_EXPIRY_MS));
 
 function withoutLocalFields(reply: Reply): unknown {
   if (Array.isArray(reply)) return reply.map(withoutLocalFields);
@@ -42,15 +43,27 @@ function withoutLocalFields(reply: Reply): unknown {
 
 /** `client` must speak RESP3. */
 export async function readData(client: RespClient, databases: number): Promise<DataItems> {
-  const items: DataItems = new Map();
   await client.must('DEBUG', 'CHECK');
+  const items = await readKeysAndLibraries(client, databases, readValue);
+  items.set('indexes', { db: -1, key: 'FT._LIST', digest: await readIndexes(client), expiresAt: Infinity });
+  return items;
+}
+
+/** Works like `readData` for any server: it reads only what Redis, Valkey and Skein show in the same way. */
+export function readPortableData(client: RespClient, databases: number): Promise<DataItems> {
+  return readKeysAndLibraries(client, databases, readPortableValue);
+}
+
+type ValueReader = typeof readValue;
+
+async function readKeysAndLibraries(client: RespClient, databases: number, read: ValueReader): Promise<DataItems> {
+  const items: DataItems = new Map();
   for (let db = 0; db < databases; db++) {
     const [, keys] = await Promise.all([client.must('SELECT', db), client.must('KEYS', '*')]);
-    await Promise.all((keys as string[]).map((key) => readKey(client, db, key, items)));
+    await Promise.all((keys as string[]).map((key) => readKey(client, db, key, items, read)));
   }
   const libraries = ((await client.must('FUNCTION', 'LIST', 'WITHCODE')) as Reply[]).map(show).sort();
   items.set('libraries', { db: -1, key: 'FUNCTION', digest: libraries.join(), expiresAt: Infinity });
-  items.set('indexes', { db: -1, key: 'FT._LIST', digest: await readIndexes(client), expiresAt: Infinity });
   return items;
 }
 
@@ -74,19 +87,25 @@ async function readIndexes(client: RespClient): Promise<string> {
 }
 
 /** The expiry time is read last, so what has expired between two of the reads is left out. */
-async function readKey(client: RespClient, db: number, key: string, items: DataItems): Promise<void> {
+async function readKey(
+  client: RespClient,
+  db: number,
+  key: string,
+  items: DataItems,
+  read: ValueReader,
+): Promise<void> {
   const type = String(await client.must('TYPE', key));
-  const value = await readValue(client, type, key);
+  const value = await read(client, type, key);
   const expiry = await client.must('PEXPIRETIME', key);
   if (expiry === ABSENT) return;
   const name = `${show(key)} in database ${db}`;
   const expiresAt = expiryOf(expiry);
   if (type !== 'hash') {
-    items.set(name, { db, key, digest: show([type, expiry, value]), expiresAt });
+    items.set(name, { db, key, digest: show([type, expiresAt, value]), expiresAt });
     return;
   }
   for (const [field, text, fieldExpiry] of value as Reply[][]) {
-    const item = { db, key, digest: show([text, expiry, fieldExpiry]) };
+    const item = { db, key, digest: show([text, expiresAt, expiryOf(fieldExpiry)]) };
     items.set(`field ${show(field)} of ${name}`, { ...item, expiresAt: Math.min(expiresAt, expiryOf(fieldExpiry)) });
   }
 }
@@ -99,6 +118,27 @@ async function readValue(client: RespClient, type: string, key: string): Promise
   if (type !== 'stream') return digest;
   // An error means that the key has expired meanwhile.
   return Promise.all([digest, client.call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0).then(withoutLocalFields)]);
+}
+
+async function readPortableValue(client: RespClient, type: string, key: string): Promise<unknown> {
+  if (type === 'stream') return readPortableStream(client, key);
+  if (type === 'set') return [...((await client.must('SMEMBERS', key)) as string[])].sort();
+  // Redis 8.8.0 does not replicate a VADD that replaces a vector, so only the elements are compared.
+  if (type === 'vectorset') return client.must('VRANGE', key, '-', '+', -1);
+  return readValue(client, type, key);
+}
+
+/** Redis and Valkey do not replicate all idle consumers, delivery counts and read counters. */
+async function readPortableStream(client: RespClient, key: string): Promise<unknown> {
+  type Fields = Map<string, Reply>;
+  const info = await client.call('XINFO', 'STREAM', key, 'FULL', 'COUNT', 0);
+  if (info instanceof ReplyError) return null;
+  const groups = ((info as Fields).get('groups') as Fields[]).map((group) => [
+    group.get('name'),
+    group.get('last-delivered-id'),
+    (group.get('pending') as Reply[][]).map(([id, consumer]) => [id, consumer]),
+  ]);
+  return [groups, ...['last-generated-id', 'entries-added', 'entries'].map((name) => (info as Fields).get(name))];
 }
 
 /** Returns the name, value and expiry time of each field. */
