@@ -97,7 +97,10 @@ export class DurabilityFilter implements RecordWriter {
     const { args, ks, db } = this;
     const command = this.commands.lookupOwn(args);
     const count = command === null ? 0 : this.keysOf(command, args);
-    const kept = this.keptOf(args, count, db);
+    const other = command?.spec.otherDatabase;
+    const target = other?.number(args) ?? -1;
+    const isReplaced = target >= 0 && this.replacesMove(other!.key, args, ks, db, target);
+    const kept = isReplaced ? KEPT.nothing : this.keptOf(args, count, db);
     if (kept === KEPT.all) {
       const to = this.to.start(this.ctx, ks, db, args.count);
       for (let i = 0; i < args.count; i++) to.arg(args.buf, args.starts[i], args.ends[i]);
