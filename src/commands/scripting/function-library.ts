@@ -4,6 +4,7 @@
  */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { refusesRdbVersion } from '../../engine/api/dump-dialect.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import { replyHelp } from '../../engine/api/help-reply.ts';
 import type { Session } from '../../engine/api/session/session.ts';
@@ -13,7 +14,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { readRdbLibrary } from '../../storage/keyspace/rdb/rdb-library.ts';
-import { isPayload, PAYLOAD_TAIL_BYTES } from '../../storage/keyspace/rdb/rdb-payload.ts';
+import { isPayload, PAYLOAD_TAIL_BYTES, payloadVersion } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import { RDB_OPCODE, RDB_VERSION } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { DamagedRdbError, RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
@@ -54,8 +55,9 @@ function libraryBudget(ctx: CommandContext): number | null {
 }
 
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const mayReplace = args.count > 3 && args.equalsIgnoreCase(2, 'replace');
-  if (args.count > (mayReplace ? 4 : 3)) return reply.error(`ERR Unknown option given: ${args.text(2)}`);
+  for (let i = 2; i < args.count - 1; i++)
+    if (!args.equalsIgnoreCase(i, 'replace')) return reply.error(`ERR Unknown option given: ${args.text(i)}`);
+  const mayReplace = args.count > 3;
   const code = args.bytes(args.count - 1);
   const { scripting } = ctx;
   if (ctx.replaysRecords) return replayLoad(ctx, code, reply);
@@ -123,6 +125,7 @@ export function functionRestore(ctx: CommandContext, args: Args, reply: ReplyWri
   }
   // The dump of a server without libraries has no body.
   if (!isPayload(args.buf, args.starts[2], args.ends[2], 0)) return reply.error(BAD_PAYLOAD);
+  if (refusesRdbVersion(ctx, payloadVersion(args.buf, args.ends[2]))) return reply.error(BAD_PAYLOAD);
   const codes = codesIn(args.bytes(2));
   if (codes === null) return reply.error('ERR failed loading functions payload');
   const errorText = restore(ctx, codes, policy);

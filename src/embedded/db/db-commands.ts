@@ -282,6 +282,7 @@ export type XgroupSetidOptions = { entriesread?: Integer };
 export type XinfoStreamOptions = { full?: boolean; count?: Integer };
 export type ScanOptions = { match?: Value; count?: Integer; type?: Value };
 export type CopyOptions = { db?: Integer; replace?: boolean };
+export type MoveOptions = { replace?: boolean };
 export type LposOptions = { rank?: Integer; count?: Integer; maxlen?: Integer };
 export type LmovemOptions = { count?: Integer; exactly?: Integer; obo?: boolean; bulk?: boolean };
 export type LmpopOptions = { count?: Integer };
@@ -353,6 +354,28 @@ export type FtSearchOptions = {
   highlight?: Value | readonly Value[];
   sortby?: Value | readonly Value[];
   limit?: readonly [offset: Integer, num: Integer] | { offset: Integer; num: Integer };
+  verbatim?: boolean;
+  nostopwords?: boolean;
+  language?: Value;
+  scorer?: Value;
+  timeout?: Integer;
+  params?:
+    | Iterable<readonly [name: Value, value: Value] | { name: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+  dialect?: Integer;
+};
+export type FtExplainOptions = {
+  verbatim?: boolean;
+  nostopwords?: boolean;
+  language?: Value;
+  scorer?: Value;
+  timeout?: Integer;
+  params?:
+    | Iterable<readonly [name: Value, value: Value] | { name: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+  dialect?: Integer;
+};
+export type FtExplaincliOptions = {
   verbatim?: boolean;
   nostopwords?: boolean;
   language?: Value;
@@ -1903,7 +1926,7 @@ export interface Commands<S, F extends Form> {
    */
   copy(source: Value, destination: Value, options?: CopyOptions): Result<S, F, number>;
   /** MOVE: Moves a key to another database. Takes O(1). */
-  move(key: Value, db: Integer): Result<S, F, number>;
+  move(key: Value, db: Integer, options?: MoveOptions): Result<S, F, number>;
   /** OBJECT ENCODING: Returns the internal encoding of a value. Takes O(1). */
   objectEncoding(key: Value): Result<S, F, S | null>;
   /** OBJECT FREQ: Returns the logarithmic LFU counter of a key. Takes O(1). */
@@ -2222,6 +2245,11 @@ export interface Commands<S, F extends Form> {
    */
   jsonNummultby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
   /**
+   * JSON.NUMPOWBY: Raises the numbers at a path to a power. Takes O(N) for the N bytes of the values that the path
+   * visits.
+   */
+  jsonNumpowby(key: Value, path: Value, value: number | bigint): Result<S, F, (number | null)[]>;
+  /**
    * JSON.STRAPPEND: Appends to the strings at a path. Takes O(N) for the N bytes of the values that the path visits.
    */
   jsonStrappend(key: Value, path: Value, value: JsonInput): Result<S, F, number | null | (number | null)[]>;
@@ -2269,6 +2297,15 @@ export interface Commands<S, F extends Form> {
    * for N items and K hashes in all layers.
    */
   bfInsert(key: Value, item: List<Value>, options?: BfInsertOptions): Result<S, F, (boolean | Error)[]>;
+  /**
+   * BF.LOADCHUNK: Restores a part of a Bloom filter from a reply of BF.SCANDUMP. Takes O(N) for the N bytes of the
+   * chunk.
+   */
+  bfLoadchunk(key: Value, iterator: Integer, data: Value): Result<S, F, 'OK'>;
+  /**
+   * BF.SCANDUMP: Returns the next part of a Bloom filter, for BF.LOADCHUNK. Takes O(N) for the N bytes of the chunk.
+   */
+  bfScandump(key: Value, iterator: Integer): Result<S, F, { iterator: number; chunk: Buffer }>;
   /** BF.EXISTS: Tells whether an item may have been added to a Bloom filter. Takes O(K) for K hashes in all layers. */
   bfExists(key: Value, item: Value): Result<S, F, boolean>;
   /**
@@ -2309,6 +2346,10 @@ export interface Commands<S, F extends Form> {
     query: Value,
     options?: FtSearchOptions,
   ): Result<S, F, SearchResult<S, NoInfer<T>>>;
+  /** FT.EXPLAIN: Shows how a query is parsed. Takes O(N) for N parts of the query. */
+  ftExplain(index: Value, query: Value, options?: FtExplainOptions): Result<S, F, S>;
+  /** FT.EXPLAINCLI: Shows how a query is parsed, as an array of lines. Takes O(N) for N parts of the query. */
+  ftExplaincli(index: Value, query: Value, options?: FtExplaincliOptions): Result<S, F, S[]>;
   /** FT.INFO: Describes an index. Takes O(N) for N documents, in steps. */
   ftInfo(index: Value): Result<
     S,

@@ -15,7 +15,10 @@ export class UnknownRdbError extends DamagedRdbError {
 /** Commands are compatible where file formats are not. */
 export const ADVICE_FOR_NEWER_FILES =
   'Let the server that wrote it write commands instead (CONFIG SET aof-use-rdb-preamble no, CONFIG SET appendonly yes, ' +
-  'BGREWRITEAOF), then start Skein with its append-only files.';
+  'BGREWRITEAOF), then start Skein with its append-only files. Or copy the keys from it while it runs ' +
+  '(docs/guide/moving.md).';
+export const ADVICE_FOR_STRICT_CHECK =
+  'With `rdb-version-check relaxed` it is loaded if all its opcodes and types are known.';
 export const ADVICE_FOR_MODULES =
   'Skein cannot load modules: delete such keys on the server that wrote the file, or on a copy of it, and save again.';
 const ADVICE_FOR_OPCODES =
