@@ -115,9 +115,9 @@ export function embedding(shape: Shape, stored: Buffer): Float64Array {
   const length = stored.readDoubleLE(0);
   const range = stored.readFloatLE(RANGE_AT);
   return vector.map((number, i) => {
-    // Redis rounds the product with the range before it divides.
-    const unit =
-      shape.quantization === 'int8' ? Math.fround(stored.readInt8(NUMBERS_AT + i) * range) / MAX_CODE : number;
+    // Redis rounds the product with the range before it divides. That overflows for a huge range from RESTORE.
+    const rounded = shape.quantization === 'int8' ? Math.fround(stored.readInt8(NUMBERS_AT + i) * range) : Number.NaN;
+    const unit = Number.isFinite(rounded) ? rounded / MAX_CODE : number;
     const original = Math.fround(unit) * length;
     return Number.isFinite(Math.fround(original)) ? Math.fround(original) : original;
   });
