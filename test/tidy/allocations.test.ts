@@ -98,8 +98,8 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/embedded/attach/served-thread.ts': 1,
   'src/embedded/attach/server-link.ts': 1,
   'src/embedded/db/local-runner.ts': 1,
+  'src/embedded/join/channel-socket.ts': 1,
   'src/embedded/join/deliveries.ts': 3,
-  'src/embedded/join/link-thread.ts': 1,
   'src/embedded/join/outgoing.ts': 1,
 };
 

@@ -10,9 +10,10 @@
  * An end message is a push whose only element is the reply of EXEC. After an abort the server sends it unasked, and
  * drops the caller's messages until the next BEGIN. `session` and `number` are those of CLIENT ONCE.
  */
+import { joinBuffers } from '../../../native-free-shm/system-room.ts';
 
 export const BEGUN = Buffer.from('+BEGUN\r\n');
-export const END_HEADER = Buffer.from('>1\r\n');
+const END_HEADER = Buffer.from('>1\r\n');
 
 const PLUS = '+'.charCodeAt(0);
 
@@ -29,6 +30,11 @@ export function isControlMessage(buf: Buffer, start = 0): boolean {
 /** Reverses `controlMessage`. */
 export function controlWords(message: Buffer): string[] {
   return message.toString('latin1', 1, message.length - 2).split(' ');
+}
+
+/** Encodes the end message for a reply of EXEC. */
+export function endMessage(execReply: Buffer): Buffer {
+  return joinBuffers([END_HEADER, execReply]);
 }
 
 /** Returns the reply of EXEC in an end message, or null for any other message. */

@@ -23,7 +23,7 @@ import { timeoutReason } from '../db/transactions/transaction.ts';
 import { realUptime } from '../shared-clock.ts';
 import { type Channel, type ChannelListener, Channels } from './channels.ts';
 import { bellOf, SLOT, type SlotMemory } from './link-memory.ts';
-import { BEGUN, controlWords, END_HEADER, isControlMessage } from './transaction-messages.ts';
+import { BEGUN, controlWords, endMessage, isControlMessage } from './transaction-messages.ts';
 
 /** A waiting transaction checks at this interval whether the caller's thread has died. */
 const LIVENESS_CHECK_MS = 10;
@@ -132,7 +132,7 @@ export class TransactionServer {
   /** Runs MULTI and EXEC. Like any EXEC, this one may be parked, and calls its body later. */
   private begin(caller: Caller, timeoutMs: number, onceName: string, onceNumber: number): void {
     const connection = (caller.connection ??= this.connect(caller));
-    if (connection === null) return this.send(caller, Buffer.concat([END_HEADER, Buffer.from(TOO_MANY)]));
+    if (connection === null) return this.send(caller, endMessage(Buffer.from(TOO_MANY)));
     const { session } = connection;
     session.transactionBody = (transaction) => this.runBody(caller, transaction, timeoutMs);
     session.onceName = onceName;
@@ -146,8 +146,7 @@ export class TransactionServer {
     const socket = new SinkSocket({
       onReplies: (buf, start, end) => {
         replies.add(copyOf(buf, start, end));
-        while (replies.next())
-          if (--caller.owedReplies === 0) this.send(caller, Buffer.concat([END_HEADER, replies.current()]));
+        while (replies.next()) if (--caller.owedReplies === 0) this.send(caller, endMessage(replies.current()));
         return true;
       },
       onClosed: () => this.channels.close(caller.channel),

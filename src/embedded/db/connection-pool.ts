@@ -2,8 +2,8 @@
  * The connections behind `db.async`. Requests for one database share a connection. A request that may block or be
  * aborted gets a connection to itself, because only closing its connection cancels a request.
  *
- * Invariant 1: requests run in the order of the calls. The server keeps the order only within a connection, so a request
- *              is queued here until the earlier requests on other connections have their replies.
+ * Invariant 1: requests run in the order of the calls. The server keeps the order only within a connection, so a
+ *              request is queued here until the earlier requests on other connections have their replies.
  * Invariant 2: a request that may block starts in its turn, but later requests do not wait for its reply.
  */
 import Denque from 'denque';

@@ -1,5 +1,4 @@
 /** A connection of `db.async` on the thread of the server. */
-import { EventEmitter } from 'node:events';
 import { COMMANDS } from '../../features/list.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { asBuffer, type ToClient, type ToServer } from '../adapters/pipe-messages.ts';
@@ -9,20 +8,24 @@ import { type ByteStream, DbConnection } from './db-connection.ts';
 import { makeOwnClient } from './own-client.ts';
 
 /** The client's end of a PipeSocket. Unlike a Duplex, it can make progress without the event loop. */
-class LocalStream extends EventEmitter implements ByteStream {
+class LocalStream implements ByteStream {
   /** It is null after the close, because the program may keep its `db` for longer than the server lives. */
   socket: PipeSocket | null;
   private readonly send: (message: ToServer) => void;
   private readonly received: ToClient[] = [];
+  private readonly listeners: Partial<Record<string, (bytes?: Buffer) => void>> = {};
 
   constructor(worker: WorkerThread) {
-    super();
     // Replies are delivered in a microtask, because the client must not run inside the server.
     this.socket = new PipeSocket(worker, {
       send: (message) => void (this.received.push(message) === 1 && Promise.resolve().then(this.deliver)),
     });
     if (this.socket.connection !== null) makeOwnClient(this.socket.connection.session);
     this.send = worker.host.guard((message: ToServer) => this.socket?.receive(message), undefined);
+  }
+
+  on(event: string, listener: (value: never) => void): void {
+    this.listeners[event] = listener as (bytes?: Buffer) => void;
   }
 
   write(bytes: Buffer): void {
@@ -37,11 +40,11 @@ class LocalStream extends EventEmitter implements ByteStream {
     for (const message of this.received.splice(0)) {
       if (message.kind === 'close') {
         this.socket = null;
-        this.emit('close');
+        this.listeners['close']?.();
       }
       if (message.kind !== 'bytes') continue;
       this.send({ kind: 'credit', bytes: message.bytes.length });
-      this.emit('data', asBuffer(message.bytes));
+      this.listeners['data']?.(asBuffer(message.bytes));
     }
   };
 }

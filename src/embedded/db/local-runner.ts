@@ -302,7 +302,10 @@ export class LocalRunner implements CommandRunner {
     }
   }
 
-  /** Writes the journals that the reply shows, and syncs them after a write under `always`. Returns true if it need not wait for anything else. */
+  /**
+   * Writes the journals that the reply shows, and syncs them after a write under `always`. Returns true if it need not
+   * wait for anything else.
+   */
   private isStored(): boolean {
     const { durability, executor } = this.worker;
     const { batch, ctx } = executor;

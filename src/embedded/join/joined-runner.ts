@@ -82,7 +82,9 @@ export class JoinedRunner implements CommandRunner {
     throw skeinError('SKEIN_CONNECTION_CLOSED', 'The transaction has not begun: no connection to the owner stays open');
   }
 
-  /** Blocks until the earlier calls of `db.async` have their replies, so that a synchronous call cannot overtake them. */
+  /**
+   * Blocks until the earlier calls of `db.async` have their replies, so that a synchronous call cannot overtake them.
+   */
   private awaitAsyncCalls(): void {
     const { link, pool } = this;
     if (pool.active === null) return;

@@ -23,7 +23,9 @@ export class JoinedTransactions {
     this.connection = connection;
   }
 
-  /** Works like CommandRunner.transaction. Returns false, without calling `body`, if the owner has not answered BEGIN. */
+  /**
+   * Works like CommandRunner.transaction. Returns false, without calling `body`, if the owner has not answered BEGIN.
+   */
   run(timeoutMs: number, body: RunBody): boolean {
     let isRecorded = true;
     try {

@@ -9,6 +9,7 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import net, { type AddressInfo } from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { type FileLock, hasCode } from '../../env/file-lock.ts';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
@@ -17,7 +18,7 @@ import { setInterval } from '../../env/real-time.ts';
 import { relay } from '../adapters/relay.ts';
 import { type Channel, Channels } from '../attach/channels.ts';
 import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
-import { END_HEADER, isControlMessage } from '../attach/transaction-messages.ts';
+import { endMessage, isControlMessage } from '../attach/transaction-messages.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
 import { relayChannel } from './channel-socket.ts';
@@ -242,7 +243,7 @@ export class LinkThread {
   private accept(channel: Channel): void {
     let open = (entrance: Entrance): void => this.join(channel, entrance);
     const onBytes = (buf: Buffer, start: number, end: number): void => {
-      const begin = isControlMessage(buf, start) ? Buffer.from(buf.subarray(start, end)) : null;
+      const begin = isControlMessage(buf, start) ? copyOf(buf, start, end) : null;
       if (begin !== null)
         open = (entrance) => void this.joinGateway(channel, entrance, begin).catch((e) => this.end(e));
       this.withOwner(open);
@@ -276,7 +277,7 @@ export class LinkThread {
     if (answer === null) this.forgetOwner(entrance);
     if (answer?.kind === 'refusal') {
       const error = `-ERR The owner of the directory cannot serve transactions: ${answer.text.split('\n', 1)[0]}\r\n`;
-      const message = Buffer.concat([END_HEADER, Buffer.from(error)]);
+      const message = endMessage(Buffer.from(error));
       channels.send(channel, message, 0, message.length);
     }
     channels.close(channel);

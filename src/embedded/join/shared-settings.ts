@@ -36,7 +36,9 @@ export function explicitSettings({ values, mentioned }: LoadedSettings): Explici
   });
 }
 
-/** The owner's record of the settings that its openers have named. Changes by a client's CONFIG SET are not part of it. */
+/**
+ * The owner's record of the settings that its openers have named. Changes by a client's CONFIG SET are not part of it.
+ */
 export class SharedSettings {
   /** The values of the start, with the changes of later openers. */
   private readonly configured: Map<SettingName, SettingValue>;

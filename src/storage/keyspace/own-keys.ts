@@ -30,7 +30,7 @@ export function isSessionKey(buf: Uint8Array, start: number, end: number): boole
 
 /**
  * Returns true if buf[start, end) is the session key of a joined process. The program has not asked for such keys, so
- * commands that list or count keys omit them. They are saved and replicated like all others.
+ * commands that list or count keys omit them. In all other respects they are ordinary keys.
  */
 export function isInternalKey(buf: Uint8Array, start: number, end: number): boolean {
   return beginsWith(INTERNAL_PREFIX, buf, start, end);

@@ -1,5 +1,6 @@
 /**
- * Four workers of node:cluster transfer money in transactions that throw at random, while owners and callers are killed.
+ * Four workers of node:cluster transfer money in transactions that throw at random, while owners and callers are
+ * killed.
  * Arguments: the library, the directory, a free port, the number of kills. It prints a Result as JSON, or fails.
  */
 import assert from 'node:assert/strict';

@@ -11,7 +11,9 @@ import type { RunRequest } from '../command-runner.ts';
 import type { Request } from '../request.ts';
 import type { View } from '../view.ts';
 
-/** It is below the default of `ownerTimeout`, so that one slow transaction does not fail the calls of other processes. */
+/**
+ * It is below the default of `ownerTimeout`, so that one slow transaction does not fail the calls of other processes.
+ */
 const DEFAULT_TIMEOUT_MS = 4000;
 
 type Outcome = { value: unknown } | { thrown: unknown };

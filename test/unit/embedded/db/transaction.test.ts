@@ -1,5 +1,6 @@
 /**
- * `db.transaction()` on the server's thread. test/e2e/directory/library-contract.test.ts has its contract in every role.
+ * `db.transaction()` on the server's thread. test/e2e/directory/library-contract.test.ts has its contract in every
+ * role.
  * TRANSACTION_SEED replays a run, and TRANSACTION_ROUNDS makes it longer.
  */
 import { once } from 'node:events';
@@ -19,7 +20,8 @@ import { RespClient } from '../../../support/resp-client.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
 const ROUNDS = Number(process.env['TRANSACTION_ROUNDS'] ?? 150);
-const PATIENT = { timeout: 120_000 };
+/** No transaction of these tests may be aborted for its duration. */
+const PATIENT = { timeout: Number.MAX_SAFE_INTEGER };
 const ROLLBACK = new Error('rollback');
 const withCode = (code: string) => expect.objectContaining({ code });
 const digestOf = (db: Db): Promise<unknown> => db.async.call('DEBUG', 'DIGEST');
