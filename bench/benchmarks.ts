@@ -24,6 +24,7 @@ const WRITING: NamedRuns = {
     'server.db beside lru-cache, lmdb, node:sqlite and ioredis',
     `${INSTALL} && node --expose-gc bench/server/library/library.ts`,
   ],
+  transactions: ['db.transaction() beside node:sqlite', 'node bench/server/library/transactions.ts'],
   'embedded-replica': [
     'an HTTP service with an embedded replica, beside one that asks a server or has a client-side cache',
     'node bench/server/library/embedded-replica.ts',

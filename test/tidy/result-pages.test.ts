@@ -19,8 +19,9 @@ test('each result page, and each guide with measured tables, names its commit, d
 });
 
 test('each result page has both peers in its tables', () => {
-  // The peers have no latches to count.
-  const lacking = PAGES.filter((page) => basename(page) !== 'counts.md').flatMap((page) => {
+  // The peers have no latches to count, and no interactive transactions.
+  const withoutPeers = ['counts.md', 'transactions.md'];
+  const lacking = PAGES.filter((page) => !withoutPeers.includes(basename(page))).flatMap((page) => {
     const tables = read(page).match(/^\|.*/gm) ?? [];
     return PEERS.filter((peer) => !tables.some((line) => line.includes(peer))).map((peer) => `${page}: ${peer}`);
   });

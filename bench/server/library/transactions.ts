@@ -1,0 +1,114 @@
+/**
+ * `npm run bench -- transactions`: money transfers a second with `db.transaction()`, beside node:sqlite with equal
+ * durability. It measures the package as it is built. The files are in TMPDIR, which must be on a disk and not a tmpfs.
+ *
+ *   --accounts 1000,100000    --rounds 5    --turn-ms 600
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { bundleLibrary } from '../../../build/cached-build.ts';
+import { ResultPage } from '../../support/result-page.ts';
+import { positiveNumber, tableHead, tableLine } from '../../support/run-options.ts';
+import { alternate, type Stats } from '../../support/taking-turns.ts';
+import { type Bank, type Durability, INITIAL_BALANCE, type Role } from './banks.ts';
+
+const SQLITE = 'node:sqlite';
+const ROLES: readonly Role[] = ['owner', 'ownThread', 'joined process'];
+const DURABILITIES: readonly (readonly [Durability, string])[] = [
+  ['memory', 'in memory'],
+  ['everysec', '`everysec`; WAL, `synchronous=NORMAL`'],
+  ['always', '`always`; WAL, `synchronous=FULL`'],
+];
+/** The event loop runs after each batch, so that a turn includes the work that a store defers. */
+const TRANSFERS_PER_BATCH = 100;
+const CHECKED_ACCOUNTS = 1000;
+
+const { values: options } = parseArgs({
+  options: {
+    accounts: { type: 'string', default: '1000,100000' },
+    rounds: { type: 'string', default: '5' },
+    'turn-ms': { type: 'string', default: '600' },
+  },
+});
+const accountCounts = options.accounts.split(',').map((text) => positiveNumber('accounts', text));
+const rounds = positiveNumber('rounds', options.rounds);
+const turnMs = positiveNumber('turn-ms', options['turn-ms']);
+
+interface Contender {
+  readonly name: string;
+  readonly bank: Bank;
+  /** The balance that each account must have. */
+  readonly expected: Float64Array;
+}
+
+async function measure({ bank, expected }: Contender): Promise<Stats> {
+  const began = performance.now();
+  let transfers = 0;
+  for (; performance.now() - began < turnMs; transfers += TRANSFERS_PER_BATCH) {
+    for (let amount = 1; amount <= TRANSFERS_PER_BATCH; amount++) {
+      const from = Math.floor(Math.random() * expected.length);
+      const to = Math.floor(Math.random() * expected.length);
+      bank.transfer(from, to, amount);
+      expected[from] -= amount;
+      expected[to] += amount;
+    }
+    await nextIteration();
+  }
+  return { rate: (transfers * 1000) / (performance.now() - began) };
+}
+
+function checkBalances({ name, bank, expected }: Contender): void {
+  for (const [account, balance] of expected.subarray(0, CHECKED_ACCOUNTS).entries())
+    if (bank.balance(account) !== balance) throw new Error(`${name} has a wrong balance in account ${account}`);
+}
+
+/** Returns the median transfers a second, by the name of the contender. */
+async function compare(durability: Durability, accounts: number): Promise<Map<string, number>> {
+  const packagePath = await bundleLibrary();
+  const parent = mkdtempSync(join(tmpdir(), 'skein-transactions-'));
+  // A process can join only a server that has a journal.
+  const roles = ROLES.filter((role) => durability !== 'memory' || role !== 'joined process');
+  const contenders: Contender[] = [];
+  try {
+    for (const [at, name] of ([SQLITE, ...roles] as const).entries()) {
+      // The query gives each contender its own instance of the module, which V8 compiles separately.
+      const banks: typeof import('./banks.ts') = await import(`./banks.ts?${durability}-${accounts}-${at}`);
+      const common = { directory: join(parent, String(at)), durability, accounts };
+      const bank = name === SQLITE ? banks.openSqlite(common) : await banks.openSkein(common, name, packagePath);
+      contenders.push({ name, bank, expected: new Float64Array(accounts).fill(INITIAL_BALANCE) });
+    }
+    for (const contender of contenders) await measure(contender); // warm-up
+    const results = await alternate(contenders, rounds, measure);
+    contenders.forEach(checkBalances);
+    return new Map(results.map(([name, { rate }]) => [name, rate]));
+  } finally {
+    for (const { bank } of contenders) await bank.close();
+    rmSync(parent, { recursive: true, force: true });
+  }
+}
+
+const page = new ResultPage('transactions', 'Transactions beside node:sqlite');
+page.add(
+  '',
+  'Transfers a second between random accounts, one at a time. Each transaction has one read and two writes.',
+  `Medians of ${rounds} alternating runs of ${turnMs} ms, with the ratio to ${SQLITE} in parentheses.`,
+  'Checkpoints and journal rewrites have their default settings. The goal is a ratio of at least 1 in the owner.',
+  '',
+  tableHead(['durability', 'accounts', SQLITE, ...ROLES, 'goal']),
+);
+for (const [durability, title] of DURABILITIES)
+  for (const accounts of accountCounts) {
+    const rates = await compare(durability, accounts);
+    const sqlite = rates.get(SQLITE)!;
+    const whole = (value: number): string => Math.round(value).toLocaleString('en');
+    const cells = ROLES.map((role) => {
+      const rate = rates.get(role);
+      return rate === undefined ? '–' : `${whole(rate)} (${(rate / sqlite).toFixed(2)})`;
+    });
+    const goal = rates.get('owner')! >= sqlite ? 'met' : '**missed**';
+    page.add(tableLine([title, whole(accounts), whole(sqlite), ...cells, goal]));
+  }
+page.save();
