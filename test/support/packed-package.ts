@@ -14,7 +14,12 @@ export interface PackageJson {
 
 /** Generated files and the code of tests are not copied, because the package needs neither. */
 const LEFT_OUT = /^((.*\/)?node_modules|dist|data|appendonlydir|(docs\/)?\.[^.].*|(test|bench)\/.*\.ts)$/;
-const PACKED = [...SOURCES, '{*.md,LICENSE,skein.conf,bin/*,deploy/**,bench/results/*}', 'docs/{guide,reference}/*.md'];
+const PACKED = [
+  ...SOURCES,
+  '{*.md,LICENSE,skein.conf,bin/*,deploy/**,bench/results/*}',
+  'docs/{guide,reference}/*.md',
+  'docs/examples/*/*.*',
+];
 
 /** Runs a program to its end, and throws if it fails. */
 export function run(program: string, args: readonly string[], cwd: string): void {

@@ -11,10 +11,10 @@ import { freePort } from '../../support/free-port.ts';
 import { installPackage } from '../../support/packed-package.ts';
 import { PROJECT_DIRECTORY, REFERENCES } from '../../support/server-command.ts';
 import { pauseFor } from '../../support/wait-until.ts';
+import { pm2In } from './pm2.ts';
 
 const TOOLS = join(REFERENCES, 'toolchains');
 const NEXT = join(TOOLS, 'node_modules/.bin/next');
-const PM2 = join(import.meta.dirname, 'node_modules/pm2/bin/pm2');
 const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/processes.md'), 'utf8');
 
 /** Returns a new project in `parent` that has the package and the files of these recipes. */
@@ -40,15 +40,7 @@ async function node(cwd: string, args: string[], env: Record<string, string> = {
 test('the workers of PM2 count every request through a reload, and a script joins them', async () => {
   const project = await projectWith(tmpdir(), 'pm2', 'script');
   const port = await freePort();
-  // In its discrete mode PM2 does not ask the internet for a newer version.
-  const env = {
-    PORT: String(port),
-    PM2_HOME: join(project, '.pm2'),
-    PM2_DISCRETE_MODE: 'true',
-    PM2_DISABLE_VERSION_CHECK: 'true',
-  };
-  const pm2 = (...args: string[]) => node(project, [PM2, ...args], env);
-  onTestFinished(async () => void (await pm2('kill')));
+  const pm2 = pm2In(project, port);
   await pm2('start', 'ecosystem.config.cjs');
   let visits = 0;
   const visit = async (): Promise<void> => {

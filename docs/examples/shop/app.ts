@@ -1,0 +1,40 @@
+/** One HTTP worker of the shop. All workers open the same directory: the first owns the data, and the others join. */
+import { createServer as createHttpServer, type IncomingMessage } from 'node:http';
+import { createServer } from 'skein-server';
+import { initializeStock, issueToken, placeOrder, RequestError, recordPayment } from './shop.js';
+
+const skein = await createServer({ dir: './data', port: false, log: console.log });
+const { db } = skein;
+initializeStock(db);
+
+function route(request: IncomingMessage): object {
+  const { pathname, searchParams } = new URL(request.url ?? '/', 'http://localhost');
+  const parameter = (name: string): string => searchParams.get(name) ?? '';
+  switch (`${request.method} ${pathname}`) {
+    case 'GET /stock':
+      return db.hgetall('stock');
+    case 'POST /tokens':
+      return { token: issueToken(db) };
+    case 'POST /orders':
+      return { id: placeOrder(db, parameter('token'), parameter('item'), Number(parameter('quantity'))) };
+    case 'POST /payments':
+      return { recorded: recordPayment(db, parameter('order')) };
+    default:
+      throw new RequestError(404, 'unknown route');
+  }
+}
+
+const http = createHttpServer((request, response) => {
+  response.setHeader('content-type', 'application/json');
+  try {
+    response.end(JSON.stringify(route(request)));
+  } catch (error) {
+    if (!(error instanceof RequestError)) console.error(error);
+    const { status, message } = error instanceof RequestError ? error : { status: 500, message: 'internal error' };
+    response.writeHead(status).end(JSON.stringify({ error: message }));
+  }
+});
+http.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () => process.send?.('ready'));
+
+// PM2 sends SIGINT before a reload or a stop.
+process.on('SIGINT', () => http.close(() => skein.close().then(() => process.exit())));

@@ -1,0 +1,23 @@
+/** Runs the PM2 of this directory's packages. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { onTestFinished } from 'vitest';
+
+const PM2 = join(import.meta.dirname, 'node_modules/pm2/bin/pm2');
+
+/** Returns a function that runs PM2 commands in `project`, with a daemon of its own that ends with the test. */
+export function pm2In(project: string, port: number): (...args: string[]) => Promise<unknown> {
+  const env = {
+    ...process.env,
+    PORT: String(port),
+    PM2_HOME: join(project, '.pm2'),
+    // In its discrete mode PM2 does not ask the internet for a newer version.
+    PM2_DISCRETE_MODE: 'true',
+    PM2_DISABLE_VERSION_CHECK: 'true',
+  };
+  const pm2 = (...args: string[]) =>
+    promisify(execFile)(process.execPath, [PM2, ...args], { cwd: project, env, timeout: 220_000 });
+  onTestFinished(async () => void (await pm2('kill')));
+  return pm2;
+}
