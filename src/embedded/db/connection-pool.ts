@@ -8,7 +8,7 @@
  */
 import Denque from 'denque';
 import { mayBlock } from './command-forms.ts';
-import type { CommandRunner, LeasedConnection } from './command-runner.ts';
+import type { CommandRunner, LeasedConnection, PushReceiver } from './command-runner.ts';
 import type { Request } from './request.ts';
 import { checkStack } from './stack-check.ts';
 
@@ -23,10 +23,16 @@ export interface PooledConnection extends LeasedConnection {
   onIdle: () => void;
 }
 
+/** The connection of a lease. `subscription` is set for a request that subscribes to `count` names. */
+interface Lease<Connection> {
+  readonly connection: Connection;
+  readonly subscription?: { readonly count: number; readonly receiver: PushReceiver };
+}
+
 interface QueuedRequest<Connection> {
   readonly request: Request;
   readonly signal: AbortSignal | undefined;
-  readonly leased: Connection | null;
+  readonly leased: Lease<Connection> | null;
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -61,13 +67,19 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
   lease(db: number): LeasedConnection {
     const connection = this.connect(db);
     return {
-      runAsync: (request, signal) => this.submit(request, signal, connection),
-      subscribe: (request, count, receiver) => connection.subscribe(request, count, receiver),
+      runAsync: (request, signal) => this.submit(request, signal, { connection }),
+      subscribe: async (request, count, receiver) => {
+        await this.submit(request, undefined, { connection, subscription: { count, receiver } });
+      },
       close: () => connection.close(),
     };
   }
 
-  private async submit(request: Request, signal: AbortSignal | undefined, leased: Connection | null): Promise<unknown> {
+  private async submit(
+    request: Request,
+    signal: AbortSignal | undefined,
+    leased: Lease<Connection> | null,
+  ): Promise<unknown> {
     checkStack(request);
     signal?.throwIfAborted();
     if (this.queue.isEmpty() && this.mayStart(request, signal, leased)) return this.start(request, signal, leased);
@@ -79,14 +91,24 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     return promise.finally(() => signal.removeEventListener('abort', abort));
   }
 
-  private mayStart(request: Request, signal: AbortSignal | undefined, leased: Connection | null): boolean {
-    if (this.active === null || this.active === leased) return true;
+  private mayStart(request: Request, signal: AbortSignal | undefined, leased: Lease<Connection> | null): boolean {
+    if (this.active === null || this.active === leased?.connection) return true;
     return leased === null && isShareable(request, signal) && this.active === this.shared.get(request.db);
   }
 
-  private async start(request: Request, signal: AbortSignal | undefined, leased: Connection | null): Promise<unknown> {
+  private async start(
+    request: Request,
+    signal: AbortSignal | undefined,
+    leased: Lease<Connection> | null,
+  ): Promise<unknown> {
     const { db } = request;
-    if (leased !== null) return this.send(leased, request, signal);
+    if (leased !== null) {
+      const { connection, subscription } = leased;
+      if (subscription === undefined) return this.send(connection, request, signal);
+      const confirmed = connection.subscribe(request, subscription.count, subscription.receiver);
+      if (!connection.isIdle) this.active = connection;
+      return confirmed;
+    }
     if (isShareable(request, signal)) {
       if (this.shared.get(db)?.isClosed !== false) this.shared.set(db, this.connect(db));
       return this.send(this.shared.get(db)!, request, signal);
