@@ -119,7 +119,6 @@ export class LocalRunner implements CommandRunner {
   }
 
   transaction(timeoutMs: number, body: RunBody): void {
-    checkStack(TRANSACTION_REQUEST);
     this.checkUsable();
     this.isRunning = true;
     const transaction = new LocalTransaction(this.worker, this.host, timeoutMs, body, (error) => this.failure(error));

@@ -179,6 +179,20 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect([db.exists('a'), transact((tx) => tx.incr('a') + db.transaction(() => db.incr('a')))]).toEqual([0, 3]);
   });
 
+  test('a transaction with too little stack throws before it begins, and harms no later one', async () => {
+    const { db, transact } = await start();
+    transact((tx) => tx.set('n', 0));
+    const atStackEnd = (): number => {
+      try {
+        return atStackEnd();
+      } catch (error) {
+        if (!(error instanceof RangeError)) throw error;
+        return db.transaction((tx) => tx.incr('n'), PATIENT);
+      }
+    };
+    expect([atStackEnd(), transact((tx) => tx.incr('n')), db.get('n')]).toEqual([1, 2, '2']);
+  });
+
   test("calls keep the program's order", async () => {
     const { db, transact } = await start();
     const { signal } = new AbortController();
@@ -198,6 +212,16 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(db.withDatabase(2).get('k')).toBe('new');
     await Promise.all(pending);
     expect([db.get('k'), db.lrange('log', 0, -1).map(Number)]).toEqual(['second', [...Array(60).keys()]]);
+  });
+
+  test("a subscription begins in the program's order", async () => {
+    const { db } = await start();
+    const other = db.async.withDatabase(1);
+    const earlier = [db.async.incr('n'), other.publish('news', 'before')];
+    const subscription = db.async.subscribe('news');
+    expect(db.publish('news', 'after')).toBe(1);
+    expect(await Promise.all(earlier)).toEqual([1, 0]);
+    expect((await (await subscription)[Symbol.asyncIterator]().next()).value).toMatchObject({ message: 'after' });
   });
 
   test('synchronous writes work with appendfsync always', async () => {

@@ -8,13 +8,15 @@
 import { isAsyncFunction } from 'node:util/types';
 import { skeinError } from '../../errors.ts';
 import type { RunRequest } from '../command-runner.ts';
-import type { Request } from '../request.ts';
+import { Request } from '../request.ts';
+import { checkStack } from '../stack-check.ts';
 import type { View } from '../view.ts';
 
 /**
  * It is below the default of `ownerTimeout`, so that one slow transaction does not fail the calls of other processes.
  */
 const DEFAULT_TIMEOUT_MS = 4000;
+const EMPTY_REQUEST = new Request();
 
 type Outcome = { value: unknown } | { thrown: unknown };
 
@@ -72,6 +74,8 @@ export function runTransaction(view: View, body: unknown, options: unknown, dbOf
   if (scope.transaction !== null) return runNested(scope.transaction, runBody);
   if (scope.isWatching) throw skeinError('SKEIN_INVALID_STATE', 'transaction() cannot run in watch()');
   scope.asyncCalls.checkOpen();
+  // A stack overflow between the start and the end of a transaction would leave the transaction open in the server.
+  checkStack(EMPTY_REQUEST);
   let outcome = null as Outcome | null;
   try {
     view.runner.transaction(timeoutMs, (runRequest) => {
