@@ -170,16 +170,23 @@ class Combination implements ElementVisitor {
         collector.dropLast();
         return;
       }
-      if (isInter) total = this.combined(total, this.weighted(other, other.score));
+      if (isInter) total = this.combined(total, this.product(other, other.score));
     }
     this.count++;
     if (this.cardinalityOnly) collector.dropLast();
     else collector.scores[kept] = total;
   }
 
+  /**
+   * Returns NaN for 0 × infinity. As in Redis, an intersection aggregates the NaN of any input but the first: SUM then
+   * gives 0, and MIN and MAX ignore the input.
+   */
+  private product(input: CombineInput, score: number): number {
+    return this.aggregate === AGGREGATE.count ? input.weight : input.weight * score;
+  }
+
   private weighted(input: CombineInput, score: number): number {
-    if (this.aggregate === AGGREGATE.count) return input.weight;
-    const product = input.weight * score;
+    const product = this.product(input, score);
     return Number.isNaN(product) ? 0 : product;
   }
 

@@ -132,6 +132,12 @@ describe.each([
     expect(error('ZINTERCARD', 1, 'a', 'LIMIT', -1)).toBe("ERR LIMIT can't be negative");
     expect(error('ZUNIONSTORE', 'd', 1, 'b', 'WEIGHTS', 'x')).toBe('ERR weight value is not a float');
     expect(error('ZDIFF', 1, 'b', 'WEIGHTS', 1)).toBe('ERR syntax error');
+    // 0 × infinity, with the replies of Redis 8.8 and Valkey 9.1.
+    call('ZADD', 'small', 5, 'm');
+    call('ZADD', 'large', 'inf', 'm', 1, 'x');
+    const intersect = (weight: number, aggregate: string) =>
+      call('ZINTER', 2, 'small', 'large', 'WEIGHTS', weight, 0, 'AGGREGATE', aggregate, 'WITHSCORES');
+    expect([intersect(1, 'SUM'), intersect(1, 'MIN'), intersect(-1, 'MAX')].join(' ')).toBe('m,0 m,5 m,-5');
   });
 
   it('ZRANDMEMBER can return any member', () => {
