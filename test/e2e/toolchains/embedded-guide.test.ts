@@ -147,7 +147,7 @@ test('the types of the package are complete', () => {
      server.db.set('k', 'v', { ttl: 1 });
      interface User { name: string; age?: number }
      const user: User = { name: 'Ada' };
-     server.db.transaction((tx) => tx.hset('user', user)).result.toFixed();
+     server.db.transaction((tx) => tx.hset('user', user)).toFixed();
      console.log(10 - server.db.incr('n'), count, text);
      const { default: MemoryServer, ioredisOptions, nodeRedisOptions } = await import('skein-server');
      new (await import('ioredis')).Redis(ioredisOptions(server));
