@@ -44,6 +44,7 @@ const NEWER = [
   'set-max-listpack-entries',
   'set-max-listpack-value',
   'locale-collate',
+  'rdb-version-check',
   'cluster-announce-human-nodename',
   'cluster-slot-migration-log-max-len',
   'stream-idmp-duration',
