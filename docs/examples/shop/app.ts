@@ -1,5 +1,6 @@
 /** One HTTP worker of the shop. All workers open the same directory: the first owns the data, and the others join. */
 import { createServer as createHttpServer, type IncomingMessage } from 'node:http';
+import { Server } from 'node:net';
 import { createServer } from 'skein-server';
 import { initializeStock, issueToken, placeOrder, RequestError, recordPayment } from './shop.js';
 
@@ -26,6 +27,7 @@ function route(request: IncomingMessage): object {
 
 const http = createHttpServer((request, response) => {
   response.setHeader('content-type', 'application/json');
+  if (!http.listening) response.setHeader('connection', 'close');
   try {
     response.end(JSON.stringify(route(request)));
   } catch (error) {
@@ -36,5 +38,6 @@ const http = createHttpServer((request, response) => {
 });
 http.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () => process.send?.('ready'));
 
-// PM2 sends SIGINT before a reload or a stop.
-process.on('SIGINT', () => http.close(() => skein.close().then(() => process.exit())));
+// PM2 sends SIGINT before a reload or a stop. In Node.js 26, http.close() also drops the accepted connections whose
+// request has not been read yet. The close() of net.Server waits for them.
+process.on('SIGINT', () => Server.prototype.close.call(http, () => skein.close().then(() => process.exit())));

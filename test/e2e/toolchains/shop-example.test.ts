@@ -77,7 +77,10 @@ test('the shop serves every request through a reload that adds maxmemory, and lo
     for (; isReloading; await pauseFor(10)) quantities.set(await buyTea(port, quantity), quantity);
     quantities.set(await buyTea(port, quantity), quantity);
   };
-  await Promise.all([pm2('reload', 'all').finally(() => (isReloading = false)), ...[1, 2, 3].map(customer)]);
+  const reload = pm2('reload', 'all').finally(() => (isReloading = false));
+  // If a customer fails, the reload must still end before the daemon is killed.
+  onTestFinished(async () => void (await Promise.allSettled([reload])));
+  await Promise.all([reload, ...[1, 2, 3].map(customer)]);
 
   await using server = await (await builtLibrary()).createServer({ dir: join(project, 'data'), port: false });
   const { db } = server;
