@@ -70,7 +70,7 @@ test('a replica gets the records wrapped, also one that ends before a refused it
   await client.sendCommand(['bf.madd', 'fixed', 'a', 'b']).catch(() => 'the error is an element of the reply');
   await client.set('last', '1');
   await waitUntil('the records have come', () => stream.includes('last'));
-  expect(stream).toContain('skein:*5\r\n$10\r\nBF.RESERVE\r\n');
+  expect(stream).toContain('skein:*6\r\n$10\r\nBF.RESERVE\r\n');
   expect(stream).toContain('skein:*3\r\n$7\r\nBF.MADD\r\n$5\r\nfixed\r\n$1\r\na\r\n');
   replica.destroy();
   await client.close();
