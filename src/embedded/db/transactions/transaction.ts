@@ -5,7 +5,7 @@
  * Invariant 1: the body runs at most once.
  * Invariant 2: `transaction()` returns only if the transaction has committed.
  */
-import { isAsyncFunction } from 'node:util/types';
+import { isAsyncFunction, isGeneratorFunction } from 'node:util/types';
 import { skeinError } from '../../errors.ts';
 import type { RunRequest } from '../command-runner.ts';
 import { Request } from '../request.ts';
@@ -66,7 +66,7 @@ export class ActiveTransaction {
  */
 export function runTransaction(view: View, body: unknown, options: unknown, dbOf: (view: View) => unknown): Outcome {
   const { scope } = view;
-  if (typeof body !== 'function' || isAsyncFunction(body)) throw notSynchronous();
+  if (typeof body !== 'function' || isAsyncFunction(body) || isGeneratorFunction(body)) throw notSynchronous();
   const timeoutMs = timeoutOf(options);
   // The argument has a scope of its own, so that it still refers to the transaction after the end, and throws.
   const runBody = (transaction: ActiveTransaction): Outcome =>

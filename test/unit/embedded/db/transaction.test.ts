@@ -128,3 +128,11 @@ test('an embedded replica reads from its copy, and refuses to write', async () =
     expect(() => db.transaction<unknown>(write, PATIENT)).toThrow(withCode('READONLY'));
   expect(master.db.exists('b')).toBe(0);
 });
+
+test('a generator function is refused, because calling it runs nothing', async () => {
+  await using server = await createServer({ port: false });
+  function* body(): Generator<number> {
+    yield server.db.incr('n');
+  }
+  expect(() => server.db.transaction(body)).toThrow('needs a synchronous function');
+});
