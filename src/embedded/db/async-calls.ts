@@ -2,7 +2,7 @@
 import { clearTimeout, setTimeout } from '../../env/real-time.ts';
 import { serverClosed } from '../errors.ts';
 
-/** The `maxStallMs` of a server in this process. Calls of a joined process are bounded by `ownerTimeout` instead. */
+/** The `maxStallMs` of a server in this process. A joined process has no limit, because a take-over can take longer. */
 export const MAX_STALL_MS = 5000;
 
 /** Counts the promises of one `Db` that have not settled. Calls that block, such as BLPOP, are not added. */
