@@ -3,7 +3,7 @@ import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import { askInfo, withLink } from '../../src/tools/tune/server-questions.ts';
 import type { ServerProcess } from '../../test/support/server-process.ts';
 import type { RunningServer } from './lineup.ts';
-import { writeCalls } from './process-use.ts';
+import { compilerCpuMs, writeCalls } from './process-use.ts';
 
 /** One run of a load. An operation is a command, a transaction or a job. */
 export type LoadRun = {
@@ -15,6 +15,8 @@ export type LoadRun = {
 };
 
 type CountedRun = LoadRun & {
+  /** The share of V8's background threads in `cpuMicros`. */
+  readonly compilerShare: number;
   readonly writesPerOperation: number;
   /** One hold may cover several shards and several commands. NaN for a peer, and for commands that use no data. */
   readonly holdsPerCommand: number;
@@ -26,34 +28,37 @@ export type Costs = CountedRun & {
   readonly cpuRatio: number;
   /** The ratio in the first run of the warm-up. NaN for a peer, whose first run also warms up the client. */
   readonly coldCpuRatio: number;
-  /** False if the CPU time was still falling at the end of the warm-up. */
+  /** False if V8 was still compiling at the end of the warm-up. */
   readonly isSteady: boolean;
 };
 
-/** The warm-up ends when a window of runs needs at least this share of the CPU time of the window before. */
-const STEADY_SHARE = 0.97;
-const MAX_WINDOWS = 4;
+/** A run is steady if V8's background threads have at most this share of its CPU time. */
+const STEADY_COMPILER_SHARE = 0.05;
+const MAX_WINDOWS = 10;
 
 /**
- * Repeats `run`, which returns a CPU time, until the median of the last `window` runs has stopped falling. That takes
- * two to MAX_WINDOWS windows. Returns the first CPU time, too.
+ * Repeats `run` until `window` consecutive runs are steady, or for MAX_WINDOWS windows. Returns the CPU time of the
+ * first run, too. The CPU time itself cannot tell when the server is warm: on a virtual machine it varies more from run
+ * to run than it falls.
  */
 export async function warmUp(
-  run: () => Promise<number>,
+  run: () => Promise<Pick<CountedRun, 'cpuMicros' | 'compilerShare'>>,
   window: number,
 ): Promise<{ first: number; isSteady: boolean }> {
-  const times: number[] = [];
-  const isSteady = (): boolean =>
-    times.length >= 2 * window &&
-    median(times.slice(-window)) >= STEADY_SHARE * median(times.slice(-2 * window, -window));
-  while (!isSteady() && times.length < MAX_WINDOWS * window) times.push(await run());
-  return { first: times[0], isSteady: isSteady() };
+  let first: number | undefined;
+  let steadyRuns = 0;
+  for (let runs = 0; steadyRuns < window && runs < MAX_WINDOWS * window; runs++) {
+    const { cpuMicros, compilerShare } = await run();
+    first ??= cpuMicros;
+    steadyRuns = compilerShare <= STEADY_COMPILER_SHARE ? steadyRuns + 1 : 0;
+  }
+  return { first: first!, isSteady: steadyRuns === window };
 }
 
 async function readCounts(server: ServerProcess) {
   const info = await withLink(server, (link) => askInfo(link, 'stats'));
   const [holds, commands] = [Number(info.get('latch_holds')), Number(info.get('latch_commands'))];
-  return { holds, commands, writes: writeCalls(server.pid) };
+  return { holds, commands, writes: writeCalls(server.pid), compilerMs: compilerCpuMs(server.pid) };
 }
 
 /** Returns the costs of each server. `run` makes one run of the load. See `warmUp` for `warmWindow`. */
@@ -68,6 +73,7 @@ export async function measureCosts(
     const after = await readCounts(server);
     return {
       ...result,
+      compilerShare: (1000 * (after.compilerMs - before.compilerMs)) / (result.cpuMicros * result.operations),
       writesPerOperation: (after.writes - before.writes) / result.operations,
       holdsPerCommand: (after.holds - before.holds) / (after.commands - before.commands),
     };
@@ -76,7 +82,7 @@ export async function measureCosts(
   for (const server of servers) {
     // The peers compile nothing, so one run is enough.
     if (server.command.kind === 'stock') await counted(server);
-    else warmUps.set(server, await warmUp(async () => (await counted(server)).cpuMicros, warmWindow));
+    else warmUps.set(server, await warmUp(() => counted(server), warmWindow));
   }
   const all = await inTurns(servers, rounds, counted);
   return all.map((runs, i) => ({
@@ -94,6 +100,6 @@ export function ratioCell({ cpuRatio, isSteady }: Costs): string {
 
 /** Describes the method on a result page. */
 export const COSTS_NOTES = [
-  'Skein is warmed up until its CPU time stops falling; † marks a warm-up that reached its limit first. A ratio is the median of the ratios within the rounds.',
+  'Skein is warmed up until the compiler threads of V8 have at most 5 % of its CPU time; † marks a warm-up that reached its limit first. A ratio is the median of the ratios within the rounds.',
   'Write calls are system calls to files and sockets, without writes through io_uring. One latch hold may cover several shards and several commands.',
 ];

@@ -1,11 +1,24 @@
 /** What a process uses, as Linux reports it. */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** CPU time of all threads of the process so far. */
-export function cpuMs(pid: number): number {
-  const threads = readdirSync(`/proc/${pid}/task`);
-  const ran = threads.map((id) => Number(readFileSync(`/proc/${pid}/task/${id}/schedstat`, 'latin1').split(' ')[0]));
-  return ran.reduce((sum, nanoseconds) => sum + nanoseconds, 0) / 1e6;
+/** Returns the CPU time so far of the live threads whose names match `names`, by default of all. */
+export function cpuMs(pid: number, names = /^/): number {
+  let nanoseconds = 0;
+  for (const id of readdirSync(`/proc/${pid}/task`)) {
+    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'latin1');
+    try {
+      if (names.test(read('comm'))) nanoseconds += Number.parseInt(read('schedstat'), 10);
+    } catch (error) {
+      // The thread has ended since the directory was read.
+      if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code!)) throw error;
+    }
+  }
+  return nanoseconds / 1e6;
+}
+
+/** Returns the CPU time so far of V8's background threads, which run the optimizing compilers and parts of the GC. */
+export function compilerCpuMs(pid: number): number {
+  return cpuMs(pid, /V8Worker/);
 }
 
 export function residentMb(pid: number): number {

@@ -24,7 +24,7 @@ import { loadLine, loadTable, meanTable, type SweepRow } from './sweep-tables.ts
 
 const CLIENTS = 8;
 const PIPELINE = 16;
-const WARM_WINDOW = 3;
+const WARM_WINDOW = 2;
 
 const { values } = parseArgs({
   options: {

@@ -12,12 +12,12 @@ test('reads the totals of a real run of memtier_benchmark', () => {
   expect(() => totalsOf('connection refused')).toThrow('reported no Ops/sec');
 });
 
-test('a warm-up lasts until the CPU time stops falling, and reports when it reaches its limit', async () => {
-  const times = [9, 7, 5, 4, 4, 4, 4, 1];
-  expect(await warmUp(async () => times.shift()!, 2)).toEqual({ first: 9, isSteady: true });
-  expect(times).toEqual([1]);
-  let falling = 1024;
-  expect(await warmUp(async () => (falling /= 2), 2)).toEqual({ first: 512, isSteady: false });
+test('a warm-up lasts until the compiler rests, and reports when it reaches its limit', async () => {
+  const shares = [0.5, 0.01, 0.2, 0.04, 0, 0.9];
+  const run = async () => ({ cpuMicros: shares.length, compilerShare: shares.shift() ?? 1 });
+  expect(await warmUp(run, 2)).toEqual({ first: 6, isSteady: true });
+  expect(shares).toEqual([0.9]);
+  expect(await warmUp(run, 2)).toEqual({ first: 1, isSteady: false });
 });
 
 test('the curve fits any set of cores', () => {
