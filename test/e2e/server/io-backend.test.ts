@@ -70,6 +70,19 @@ test('300 clients that send at once get their own replies, while their connectio
   for (const client of clients) client.close();
 });
 
+test('commands that are written one by one keep their order while the transport changes how it reads', async () => {
+  const client = await server.connect();
+  // The bursts switch to direct reads, and the round trips in between switch back.
+  for (let round = 0; round < 4; round++) {
+    const texts = Array.from({ length: 300 }, (_, n) => `${round}:${n}`);
+    const busy = client.call('DEBUG', 'SLEEP', 0.01);
+    expect(await Promise.all(texts.map((text) => client.call('ECHO', text)))).toEqual(texts);
+    await busy;
+    for (const text of texts) expect(await client.call('ECHO', text)).toBe(text);
+  }
+  client.close();
+});
+
 test('short replies keep their order when the client stops reading and the kernel takes only a part of one', async () => {
   const client = await server.connect();
   const value = 'v'.repeat(7001);

@@ -61,6 +61,8 @@ export class UringQueue {
   private outputEnd = 0;
   /** The number of sends that are queued or under way. */
   sends = 0;
+  /** The number of calls of `deliver`. It wraps around. */
+  deliveries = 0;
   private readonly rests: [UringSocket, Buffer][] = [];
   /** The completions of reads that wait for `deliver` are arrivals[first, end). */
   private arrivals = new Int32Array(256 * ARRIVAL_WORDS);
@@ -246,6 +248,7 @@ export class UringQueue {
    */
   deliver(): void {
     const { end } = this;
+    this.deliveries = (this.deliveries + 1) & 0x3fffffff;
     if (this.behind.size > 0) for (const socket of [...this.behind]) if (this.behind.delete(socket)) socket.catchUp();
     const { received } = this.ring;
     while (this.first < end) {

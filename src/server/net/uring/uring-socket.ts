@@ -3,6 +3,8 @@
  *
  *   short requests   one receive completes again and again, into the ring's small buffers
  *   long requests    the ring only reports that there is input, which is then read into the worker's large buffer
+ *   several a turn   the same. Clients such as ioredis write each command by itself, without waiting for replies. A
+ *                    receive would complete for each of them, and each completion would get a send of its own
  *
  * Invariant 1: no operation is queued for a descriptor that is closed or has moved, because its number is used again at
  *              once.
@@ -27,6 +29,8 @@ const NONE = -1;
 const LONG_INPUT_BYTES = 2 * RECEIVE_BUFFER_BYTES;
 /** After this many short reads in a row, a socket goes back to the ring's buffers. */
 const SHORT_READS = 8;
+/** The number of direct reads after a turn with several completions. Then the socket tries the ring's buffers again. */
+const COALESCED_READS = 256;
 
 /** Takes a slot of the queue, and passes its input to `sink`. Only the thread of that queue may use it. */
 export class UringSocket extends ClientSocket {
@@ -46,6 +50,8 @@ export class UringSocket extends ClientSocket {
   private hasEnded = false;
   private isDetached = false;
   private directReadsLeft = 0;
+  /** UringQueue.deliveries at the last completion that has brought bytes. */
+  private lastDelivery = -1;
   /** True if the running receive has brought bytes. */
   private hasReceived = false;
   /** The result of a receive that ended the input after the kept bytes, or null. */
@@ -119,6 +125,8 @@ export class UringSocket extends ClientSocket {
     if (operation === OPERATION.receive && result > 0) {
       this.hasReceived = true;
       if (result >= LONG_INPUT_BYTES) this.directReadsLeft = SHORT_READS;
+      else if (this.lastDelivery === this.queue.deliveries) this.directReadsLeft = COALESCED_READS;
+      this.lastDelivery = this.queue.deliveries;
       // Most pauses end before the client sends more, and cost nothing if the receive goes on.
       const mustStop = this.isPaused || this.directReadsLeft > 0;
       this.isPaused = !this.sink!.onBytes(buf, start, start + result, start);
@@ -158,7 +166,7 @@ export class UringSocket extends ClientSocket {
     if (bytes < 0) this.directReadsLeft = 0;
     if (bytes === 0) this.end(0);
     if (bytes <= 0) return;
-    this.directReadsLeft = bytes >= LONG_INPUT_BYTES ? SHORT_READS : Math.max(this.directReadsLeft - 1, 0);
+    this.directReadsLeft = Math.max(this.directReadsLeft - 1, bytes >= LONG_INPUT_BYTES ? SHORT_READS : 0);
     this.isPaused = !this.sink!.onBytes(queue.readBuffer, queue.readStart, queue.readStart + bytes, 0);
   }
 
