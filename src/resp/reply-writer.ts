@@ -163,7 +163,9 @@ export class ReplyWriter {
 
   /** Writes a double, formatted by `formatDouble`. In RESP2 it is a bulk string. */
   double(x: number): void {
-    this.doubleText(formatDouble(x));
+    // Whole numbers, which most scores are, need no string. Zero has a sign.
+    if (this.resp === 2 && x !== 0 && Number.isSafeInteger(x)) this.bulkNumber(x);
+    else this.doubleText(formatDouble(x));
   }
 
   /** Writes a number that is formatted already (long doubles). In RESP2 it is a bulk string. */
@@ -230,11 +232,11 @@ export class ReplyWriter {
 
   /**
    * Works like `bulk`, for callers that also have a DataView of the memory of `bytes`, with the same offsets. It is
-   * four times as fast for 32 to 128 bytes.
+   * four times as fast for 32 to 128 bytes, and copies up to 8 bytes without a loop.
    */
   bulkView(view: DataView, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
-    if (length < 8 || length > VIEW_BYTES) {
+    if (length > VIEW_BYTES || start + 8 > bytes.length) {
       this.bulk(bytes, start, end);
       return;
     }
@@ -249,8 +251,9 @@ export class ReplyWriter {
       this.header(DOLLAR, length);
       pos = this.pos;
     }
-    // Copy eight bytes at a time; the last eight overlap those before them.
-    const last = length - 8;
+    // Copy eight bytes at a time; the last eight overlap those before them. The excess of a shorter string is
+    // overwritten by the line end, or lies beyond `pos`.
+    const last = Math.max(length - 8, 0);
     for (let i = 0; i < last; i += 8) to.setBigInt64(pos + i, view.getBigInt64(start + i, true), true);
     to.setBigInt64(pos + last, view.getBigInt64(start + last, true), true);
     to.setInt16(pos + length, CR_LF, true);
@@ -275,8 +278,14 @@ export class ReplyWriter {
   /** Writes a whole number, |n| < 2^53, as a bulk string. */
   bulkNumber(n: number): void {
     if (!this.reserve(2 * HEADER_BYTES)) return;
-    this.header(DOLLAR, integerBytes(n));
-    this.endLine(writeInteger(this.buf, this.pos, n));
+    const { view, pos } = this;
+    // The digits are written first, because the header has their count. Up to nine characters, the header has 4 bytes.
+    const start = n > -1e8 && n < 1e9 ? pos + 4 : pos + 5;
+    const end = writeInteger(this.buf, start, n);
+    view.setInt8(start - 1, LF);
+    view.setInt32(pos, SHORT_HEADERS[end - start], true);
+    view.setInt16(end, CR_LF, true);
+    this.pos = end + 2;
   }
 
   /** Writes a verbatim string (latin1). `format` has three letters: 'txt', 'mkd'. In RESP2 it is a bulk string. */

@@ -103,6 +103,24 @@ describe('ReplyWriter', () => {
     }
   });
 
+  it('writes short strings that end with their buffer', () => {
+    const source = Buffer.from(new SharedArrayBuffer(12)).fill('abcdefghijkl');
+    const view = new DataView(source.buffer);
+    for (let start = 0; start <= 12; start++) {
+      const expected = `$${12 - start}\r\n${source.toString('latin1', start)}\r\n`;
+      expect(written(2, (r) => r.bulkView(view, source, start, 12))).toBe(expected);
+    }
+  });
+
+  it('writes whole numbers of every length as bulk strings', () => {
+    const magnitudes = Array.from({ length: 16 }, (_, digits) => [10 ** digits, 10 ** (digits + 1) - 1]).flat();
+    for (const n of magnitudes.filter(Number.isSafeInteger).flatMap((size) => [size, -size])) {
+      const expected = `$${String(n).length}\r\n${n}\r\n`;
+      expect(written(2, (r) => r.bulkNumber(n))).toBe(expected);
+      expect(written(2, (r) => r.double(n))).toBe(expected);
+    }
+  });
+
   it('keeps its output intact when the buffer grows at any point', () => {
     for (let first = 1; first < 400; first += 7) {
       writer = new ReplyWriter(first);
