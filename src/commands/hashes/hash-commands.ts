@@ -1,6 +1,7 @@
 /** Hash commands. */
 
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
+import { PART } from '../../engine/api/listpack-replies.ts';
 import { scanMembers } from '../../engine/api/member-scan.ts';
 import type { CommandDocArgument } from '../../engine/api/spec/spec.ts';
 import {
@@ -24,7 +25,7 @@ import { hincrby, hincrbyfloat } from './hash-counter.ts';
 import { expireFields, hpersist, replyExpiry } from './hash-field-expiry.ts';
 import { hgetdel, hgetex, hsetex } from './hash-field-options.ts';
 import { hrandfield } from './hash-random.ts';
-import { hexists, hget, hlen, hmget, hstrlen, PART, replyAll } from './hash-read.ts';
+import { hexists, hget, hlen, hmget, hstrlen, replyAll } from './hash-read.ts';
 import { HASH_WALK } from './hash-scan.ts';
 import { hdel, hmset, hset, hsetnx } from './hash-write.ts';
 

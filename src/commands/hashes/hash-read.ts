@@ -1,21 +1,14 @@
 /** HGET, HMGET, HLEN, HSTRLEN, HEXISTS, HKEYS, HVALS and HGETALL. */
 
-import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { PART, replyListpack } from '../../engine/api/listpack-replies.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
 
 const LIST = 0;
-/** What a reply contains of each field. */
-export const PART = { field: 1, value: 2, both: 3 } as const;
 const { field: FIELD, value: VALUE, both: BOTH } = PART;
-/** The range of first bytes that marks strings of up to 63 bytes in a compact list (compact-element.ts). */
-const SHORT_STRING = 0x80;
-const LONGER_STRING = 0xc0;
-const SHORT_BYTES_MASK = 63;
 
 export function hget(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!readHash(ctx, reply)) return;
@@ -69,38 +62,9 @@ export function replyAll(ctx: CommandContext, parts: number, reply: ReplyWriter)
   else replyTable(ctx, hashes, parts, reply);
 }
 
-/** Replies with the elements of a compact list. Short strings, which most are, are parsed here for speed. */
-export function replyList(hashes: Hashes, parts: number, reply: ReplyWriter): void {
-  const { list, root } = hashes;
-  const { arena } = list;
-  const segment = root >>> SEGMENT_SHIFT;
-  const u8 = arena.u8[segment];
-  const buf = arena.buf[segment];
-  const view = arena.view[segment];
-  const base = list.base(root);
-  const end = base + list.bytes(root) - 1;
-  let part: number = FIELD;
-  let p = base + list.first(root);
-  while (p < end) {
-    const first = u8[p];
-    if (first >= SHORT_STRING && first < LONGER_STRING) {
-      const start = p + 1;
-      p = start + (first & SHORT_BYTES_MASK);
-      if ((parts & part) !== 0) reply.bulkView(view, buf, start, p);
-      // Skip the backward length.
-      p++;
-    } else {
-      if ((parts & part) !== 0) replyElement(list, root, p - base, view, reply);
-      p += list.sizeAt(root, p - base);
-    }
-    part ^= BOTH;
-  }
-}
-
-function replyElement(list: CompactList, root: number, at: number, view: DataView, reply: ReplyWriter): void {
-  list.read(root, at);
-  if (list.isInteger) reply.bulk(list.vBuf, list.vStart, list.vEnd);
-  else reply.bulkView(view, list.vBuf, list.vStart, list.vEnd);
+/** Replies with the elements of a hash in a listpack, which must not be empty. */
+export function replyList({ list, root }: Hashes, parts: number, reply: ReplyWriter): void {
+  replyListpack(list, root, list.first(root), list.count(root), reply, parts);
 }
 
 function replyTable(ctx: CommandContext, hashes: Hashes, parts: number, reply: ReplyWriter): void {

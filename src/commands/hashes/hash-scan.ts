@@ -1,12 +1,13 @@
 /** How HSCAN walks a hash. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { PART } from '../../engine/api/listpack-replies.ts';
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { afterEachServer } from '../../env/module-state.ts';
 import { TYPE_HASH } from '../../storage/keyspace/entry.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { openHash, replyValueAt } from './hash-access.ts';
-import { PART, replyList } from './hash-read.ts';
+import { replyList } from './hash-read.ts';
 
 const LIST = 0;
 let ctx: CommandContext;

@@ -1,15 +1,14 @@
 /** LLEN, LINDEX, LRANGE and LPOS. */
 
-import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { replyListpack } from '../../engine/api/listpack-replies.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
-import type { ElementReader } from '../../storage/types/encodings/element-reader.ts';
 import type { Lists } from '../../storage/types/lists/list-value.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 
@@ -62,20 +61,11 @@ export function lrange(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
 
 /** Replies with `left` elements from the cursor on; the list has at least as many. */
 function replyElements(lists: Lists, left: number, reply: ReplyWriter): void {
-  const { reader } = lists;
   for (;;) {
-    reader.open(lists.node >>> SEGMENT_SHIFT, lists.list.base(lists.node) + lists.at);
-    for (; left > 0 && !reader.atEnd(); left--) replyNext(reader, reply);
+    left = replyListpack(lists.list, lists.node, lists.at, left, reply);
     if (left === 0) return;
     if (!lists.nextNode()) throw new Error('a list ends before its last element');
   }
-}
-
-function replyNext(reader: ElementReader, reply: ReplyWriter): void {
-  reader.next();
-  if (!reader.isInteger) reply.bulkView(reader.view, reader.buf, reader.vStart, reader.vEnd);
-  else if (Number.isSafeInteger(reader.integer)) reply.bulkNumber(reader.integer);
-  else reply.bulkText(reader.integerText());
 }
 
 /** Options of LPOS. */

@@ -15,7 +15,7 @@ import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { listpackIndex } from './listpack-indexes.ts';
-import { replyMembers } from './set-read.ts';
+import { replyMember, replyMembers } from './set-read.ts';
 import { storeMembers } from './set-store.ts';
 
 /** Repeated keys are only looked for among more keys than this. */
@@ -104,9 +104,9 @@ function holdsMember(input: SetInput): boolean {
 function keep(sink: number, reply: ReplyWriter): void {
   found++;
   if (sink === SINK.nowhere) return;
+  if (sink === SINK.reply) return replyMember(cursor, reply);
   cursor.load();
-  if (sink === SINK.reply) reply.bulkView(cursor.mView, cursor.mBuf, cursor.mStart, cursor.mEnd);
-  else collector.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
+  collector.append(cursor.mBuf, cursor.mStart, cursor.mEnd, 0);
 }
 
 /** Finds the members that are in all inputs, at most `limit` (0 means all). */

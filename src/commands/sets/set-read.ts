@@ -1,12 +1,13 @@
 /** SISMEMBER, SMISMEMBER, SCARD and SMEMBERS. */
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { replyListpack } from '../../engine/api/listpack-replies.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
 import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
-import { SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
+import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
 
 const cursor = reused(new SetCursor());
 
@@ -44,7 +45,18 @@ export function smembers(ctx: CommandContext, _args: Args, reply: ReplyWriter): 
 
 /** Replies with all members. */
 export function replyMembers(sets: Sets, root: number, encoding: number, reply: ReplyWriter): void {
-  reply.set(sets.count(root, encoding));
-  for (let more = cursor.open(sets, root, encoding); more; more = cursor.next())
-    reply.bulkView(cursor.mView, cursor.mBuf, cursor.mStart, cursor.mEnd);
+  const count = sets.count(root, encoding);
+  reply.set(count);
+  if (encoding === SET_ENCODING.list) {
+    replyListpack(sets.list, root, sets.list.first(root), count, reply);
+    return;
+  }
+  for (let more = cursor.open(sets, root, encoding); more; more = cursor.skip(1)) replyMember(cursor, reply);
+}
+
+/** Replies with the member at a cursor, which need not be loaded. */
+export function replyMember(at: SetCursor, reply: ReplyWriter): void {
+  if (at.isInteger && at.high === at.low >> 31) return reply.bulkNumber(at.low | 0);
+  at.load();
+  reply.bulkView(at.mView, at.mBuf, at.mStart, at.mEnd);
 }

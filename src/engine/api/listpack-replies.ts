@@ -1,0 +1,55 @@
+/** Replies with consecutive elements of a listpack, for LRANGE, SMEMBERS, HGETALL and their relatives. */
+
+import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
+
+/** Which elements of each pair a reply contains. */
+export const PART = { field: 1, value: 2, both: 3 } as const;
+const { field: FIELD, both: BOTH } = PART;
+
+/** The first bytes of the common encodings (compact-element.ts). Smaller first bytes are 7-bit integers. */
+const STRING_6 = 0x80;
+const INT_13 = 0xc0;
+const STRING_12 = 0xe0;
+const END = 0xff;
+
+/**
+ * Writes up to `count` elements of the listpack `h` as bulk strings, from offset `at` on. Elements that `parts` omits
+ * are counted too. Returns the number of elements that the listpack was short of.
+ */
+export function replyListpack(
+  list: CompactList,
+  h: number,
+  at: number,
+  count: number,
+  reply: ReplyWriter,
+  parts: number = BOTH,
+): number {
+  const buf = list.arena.buf[h >>> SEGMENT_SHIFT];
+  const view = list.arena.view[h >>> SEGMENT_SHIFT];
+  const base = list.base(h);
+  let part: number = FIELD;
+  // The common encodings are decoded here, because `read` would pass each element through its registers.
+  for (let p = base + at; count > 0 && buf[p] !== END; count--, part ^= BOTH) {
+    const first = buf[p];
+    if ((parts & part) === 0) {
+      p += list.sizeAt(h, p - base);
+    } else if (first < STRING_6) {
+      reply.bulkNumber(first);
+      p += 2;
+    } else if (first < INT_13) {
+      const end = p + 1 + (first & 63);
+      reply.bulkView(view, buf, p + 1, end);
+      p = end + 1;
+    } else if (first < STRING_12) {
+      reply.bulkNumber((((first << 8) | buf[p + 1]) << 19) >> 19);
+      p += 3;
+    } else {
+      list.read(h, p - base);
+      reply.bulkView(list.vView, list.vBuf, list.vStart, list.vEnd);
+      p += list.sizeAt(h, p - base);
+    }
+  }
+  return count;
+}
