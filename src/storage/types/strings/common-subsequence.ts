@@ -1,8 +1,10 @@
 /**
  * The longest common subsequence of two byte ranges (LCS): its length, or its parts.
  *
- * Fills the table of lengths row by row: length(i, j) is that of the first i bytes of a and the first j bytes of b.
- * Keeps only one row, and, if the parts are needed, one bit per cell: which neighbour was longer.
+ * length(i, j) is the length for the first i bytes of a and the first j bytes of b. Neighbours in a row of this table
+ * differ by 0 or 1, so a row is a vector of bits, and one addition computes 32 cells of the next row (Crochemore,
+ * Iliopoulos, Pinzon and Reid, "A fast and practical bit-vector algorithm for the longest common subsequence problem",
+ * 2001). The table is filled in strips of 32 columns, so the match masks have a fixed size.
  */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -13,46 +15,38 @@ export interface ByteRange {
   end: number;
 }
 
-/** Returns the length of the longest common subsequence. Takes O(a × b) time and O(b) memory. */
-export function commonLength(a: ByteRange, b: ByteRange): number {
-  const width = b.end - b.start;
-  const row = newArray(Uint32Array, width + 1);
-  for (let i = a.start; i < a.end; i++) fillRow(row, a.buf[i], b, width);
-  return row[width];
-}
+/** For each byte value, the columns of the current strip in which b has that byte. All are 0 between strips. */
+const matches = new Int32Array(256);
 
-/** Turns the row of length(i - 1, ·) into that of length(i, ·), `byte` being byte i of a. */
-function fillRow(row: Uint32Array, byte: number, b: ByteRange, width: number): void {
-  const { buf, start } = b;
-  let diagonal = 0;
-  let left = 0;
-  for (let j = 1; j <= width; j++) {
-    const up = row[j];
-    left = buf[start + j - 1] === byte ? diagonal + 1 : up > left ? up : left;
-    row[j] = left;
-    diagonal = up;
-  }
+/** Returns the length of the longest common subsequence. Takes O(a × b / 32) time and O(a) memory. */
+export function commonLength(a: ByteRange, b: ByteRange): number {
+  return fillTable(a, b, null);
 }
 
 /**
- * Works like fillRow, and sets the bit of each cell whose upper neighbour is longer than its left one, from up[upStart]
- * on.
+ * Returns the length of the longest common subsequence. `steps` receives a word for each strip and row, at index
+ * strip × rows + row. Its bits are set for the cells that are longer than their left neighbours.
  */
-function fillRowAndBits(row: Uint32Array, byte: number, b: ByteRange, width: number, up: Uint8Array, upStart: number) {
-  const { buf, start } = b;
-  let diagonal = 0;
-  let left = 0;
-  for (let j = 1; j <= width; j++) {
-    const above = row[j];
-    if (above > left) {
-      up[upStart + (j >> 3)] |= 1 << (j & 7);
-      left = buf[start + j - 1] === byte ? diagonal + 1 : above;
-    } else if (buf[start + j - 1] === byte) {
-      left = diagonal + 1;
+function fillTable(a: ByteRange, b: ByteRange, steps: Int32Array | null): number {
+  const height = a.end - a.start;
+  // For each row, the carry of the addition in the previous strip.
+  const carries = newArray(Uint8Array, height);
+  let length = 0;
+  for (let start = b.start, at = 0; start < b.end; start += 32) {
+    const end = Math.min(start + 32, b.end);
+    for (let j = start; j < end; j++) matches[b.buf[j]] |= 1 << (j - start);
+    let level = -1;
+    for (let i = 0; i < height; i++) {
+      const matched = level & matches[a.buf[a.start + i]];
+      const sum = (level + matched + carries[i]) | 0;
+      carries[i] = (matched | (level & ~sum)) >>> 31;
+      level = sum | (level & ~matched);
+      if (steps !== null) steps[at++] = ~level;
     }
-    row[j] = left;
-    diagonal = above;
+    for (let j = start; j < end; j++) matches[b.buf[j]] = 0;
+    for (let bits = ~level; bits !== 0; bits &= bits - 1) length++;
   }
+  return length;
 }
 
 /** A common subsequence as runs of consecutive bytes, the last run first. */
@@ -64,22 +58,18 @@ export interface CommonRuns {
 
 /**
  * Returns a longest common subsequence. If there are several, it is the one found from the end of the table, moving
- * left (in b) if both neighbours are equally long, as Redis does. Takes O(a × b) time and a × b / 8 bytes of memory.
+ * left (in b) if both neighbours are equally long, as Redis does. Takes about a × b / 8 bytes of memory.
  */
 export function commonRuns(a: ByteRange, b: ByteRange): CommonRuns {
-  const height = a.end - a.start;
-  const width = b.end - b.start;
-  const rowBytes = (width >> 3) + 1;
-  const up = newArray(Uint8Array, rowBytes * height);
-  const row = newArray(Uint32Array, width + 1);
-  for (let i = 0; i < height; i++) fillRowAndBits(row, a.buf[a.start + i], b, width, up, rowBytes * i);
-  return { length: row[width], runs: readRuns(a, b, up, rowBytes) };
+  const steps = newArray(Int32Array, Math.ceil((b.end - b.start) / 32) * (a.end - a.start));
+  return { length: fillTable(a, b, steps), runs: readRuns(a, b, steps) };
 }
 
-function readRuns(a: ByteRange, b: ByteRange, up: Uint8Array, rowBytes: number): number[] {
+function readRuns(a: ByteRange, b: ByteRange, steps: Int32Array): number[] {
+  const height = a.end - a.start;
   const runs: number[] = [];
   let run = 0;
-  let i = a.end - a.start;
+  let i = height;
   let j = b.end - b.start;
   while (i > 0 && j > 0) {
     if (a.buf[a.start + i - 1] === b.buf[b.start + j - 1]) {
@@ -90,7 +80,8 @@ function readRuns(a: ByteRange, b: ByteRange, up: Uint8Array, rowBytes: number):
     }
     if (run > 0) runs.push(i, j, run);
     run = 0;
-    if ((up[rowBytes * (i - 1) + (j >> 3)] & (1 << (j & 7))) !== 0) i--;
+    // Without a match, a cell is longer than its left neighbour only if the upper neighbour is.
+    if ((steps[((j - 1) >> 5) * height + i - 1] & (1 << ((j - 1) & 31))) !== 0) i--;
     else j--;
   }
   if (run > 0) runs.push(i, j, run);

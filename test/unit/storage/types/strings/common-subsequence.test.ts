@@ -33,8 +33,8 @@ function placed(text: string, before: number) {
 describe('the longest common subsequence', () => {
   it('agrees with the textbook', () => {
     const text = fc.oneof(
-      fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 40 }),
-      fc.string({ unit: fc.constantFrom('a', 'b', 'c', 'd', 'e'), maxLength: 40 }),
+      fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 100, size: 'max' }),
+      fc.string({ unit: fc.constantFrom('a', 'b', 'c', 'd', 'e'), maxLength: 100, size: 'max' }),
     );
     fc.assert(
       fc.property(text, text, fc.nat(9), (a, b, before) => {
