@@ -95,21 +95,29 @@ export function equalByView(a: DataView, aStart: number, b: DataView, bStart: nu
 const COPY_LOOP_LIMIT = 48;
 const COMPARE_LOOP_LIMIT = 128;
 
-/** Up to this length, mostly the end mark of a list, a loop is faster than copyWithin. */
-const MOVE_LOOP_LIMIT = 8;
-/**
- * Up to this length copyWithin is as fast as Buffer.copy. Beyond, it moves shared memory at 2 bytes per ns, Buffer.copy
- * at 70.
- */
-const MOVE_WITHIN_LIMIT = 32;
+/** Up to this length, mostly the end mark of a list, a loop is faster than a call. */
+const MOVE_LOOP_LIMIT = 16;
+/** Up to this length one call is faster than two. */
+const MOVE_DIRECT_LIMIT = 256;
+const BOUNCE_BYTES = 16 * 1024;
+let bounce: Buffer | undefined;
 
-/** Moves buf[start, end) to `to`. The ranges may overlap. */
+/**
+ * Moves buf[start, end) to `to`. The ranges may overlap. From shared to shared memory, V8 copies byte by byte unless
+ * both ranges have the same alignment. So longer ranges pass through a private buffer, which is much faster.
+ */
 export function moveWithin(buf: Buffer, to: number, start: number, end: number): void {
-  if (end - start <= MOVE_LOOP_LIMIT) {
+  const length = end - start;
+  if (length <= MOVE_LOOP_LIMIT) {
     if (to < start) while (start < end) buf[to++] = buf[start++];
-    else for (let i = end - start - 1; i >= 0; i--) buf[to + i] = buf[start + i];
-  } else if (end - start <= MOVE_WITHIN_LIMIT) buf.copyWithin(to, start, end);
-  else buf.copy(buf, to, start, end);
+    else for (let i = length - 1; i >= 0; i--) buf[to + i] = buf[start + i];
+  } else if (length <= MOVE_DIRECT_LIMIT || length > BOUNCE_BYTES) {
+    buf.copy(buf, to, start, end);
+  } else {
+    bounce ??= Buffer.allocUnsafeSlow(BOUNCE_BYTES);
+    buf.copy(bounce, 0, start, end);
+    bounce.copy(buf, to, 0, length);
+  }
 }
 
 /** Copies `length` bytes from `src` to `dst`. Ranges of the same buffer must not overlap. */

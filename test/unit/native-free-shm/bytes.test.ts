@@ -8,6 +8,7 @@ import {
   forgetLongViews,
   LastView,
   LONG_BUFFER_BYTES,
+  moveWithin,
 } from '../../../native-free-shm/bytes.ts';
 
 const place = fc.integer({ min: 0, max: 20 });
@@ -29,6 +30,18 @@ describe('bytes', () => {
         expect(copy.equals(bytes)).toBe(true);
       }),
       { numRuns: 200 },
+    );
+  });
+
+  it('moves overlapping ranges like copyWithin', () => {
+    const length = fc.constantFrom(0, 1, 16, 17, 256, 257, 16_384, 16_385);
+    fc.assert(
+      fc.property(length, place, place, (bytes, start, to) => {
+        const expected = Buffer.from(Array.from({ length: bytes + 40 }, (_, i) => i % 251));
+        const shared = Buffer.from(new SharedArrayBuffer(expected.length)).fill(expected);
+        moveWithin(shared, to, start, start + bytes);
+        expect(shared.equals(expected.copyWithin(to, start, start + bytes))).toBe(true);
+      }),
     );
   });
 
