@@ -3,11 +3,12 @@
  * before the bytes are known to exist.
  */
 
-import { newBuffer } from '../../../../native-free-shm/system-room.ts';
+import { newBuffer, newPooledBuffer } from '../../../../native-free-shm/system-room.ts';
 import { writeInteger } from '../../../resp/numbers.ts';
 import { LzfExpansion, lzfExpand } from './lzf.ts';
 
 const INTEGER_TEXT_BYTES = 24;
+const NO_BYTES = Buffer.alloc(0);
 /** The longest string, in bytes. */
 const MAX_STRING_BYTES = 2 ** 31 - 1;
 /** The special form of a string that is compressed with LZF. */
@@ -55,9 +56,10 @@ export class RdbReader {
   /** The templates that the file has defined so far, by id. */
   hashTemplates: Map<number, HashTemplate> | null = null;
 
-  private readonly number = Buffer.alloc(INTEGER_TEXT_BYTES);
-  private expanded: Buffer = Buffer.alloc(0);
-  private held: Buffer = Buffer.alloc(0);
+  // Each RESTORE has a reader of its own, so the buffers are allocated at their first use.
+  private number: Buffer = NO_BYTES;
+  private expanded: Buffer = NO_BYTES;
+  private held: Buffer = NO_BYTES;
 
   constructor(buf: Buffer, start: number, end: number) {
     this.buf = buf;
@@ -160,6 +162,7 @@ export class RdbReader {
     this.need(bytes);
     const value = this.buf.readIntLE(this.pos, bytes);
     this.pos += bytes;
+    if (this.number === NO_BYTES) this.number = Buffer.alloc(INTEGER_TEXT_BYTES);
     this.sBuf = this.number;
     this.sStart = 0;
     this.sEnd = writeInteger(this.number, 0, value);
@@ -233,7 +236,7 @@ export class RdbReader {
   heldString(): void {
     this.string();
     const length = this.sEnd - this.sStart;
-    if (this.held.length < length) this.held = newBuffer(Math.max(length, 256));
+    if (this.held.length < length) this.held = newPooledBuffer(Math.max(length, 256));
     this.sBuf.copy(this.held, 0, this.sStart, this.sEnd);
     this.sBuf = this.held;
     this.sStart = 0;
