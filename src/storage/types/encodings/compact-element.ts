@@ -22,6 +22,7 @@ const SHORT_TEXT = 0x80;
 const MAX_SHORT_TEXT = 63;
 const MINUS = 45;
 const ZERO = 48;
+const TWO_32 = 4294967296;
 /** Bytes of an empty list. */
 export const EMPTY_COMPACT_BYTES = HEADER_BYTES + 1;
 
@@ -63,6 +64,25 @@ function encodedBytes(u8: Uint8Array, p: number): number {
       return 5 + u8[p + 1] + u8[p + 2] * 0x100 + u8[p + 3] * 0x10000 + u8[p + 4] * 0x1000000;
   }
   throw new Error(`compact list: invalid first byte ${first}`);
+}
+
+/** Returns the value of the element at byte `p`, rounded beyond ±2^53, or NaN if the element is a string. */
+export function integerOf(view: DataView, p: number): number {
+  const first = view.getUint8(p);
+  if (first < 0x80) return first;
+  if (first < 0xc0) return Number.NaN;
+  if (first < STRING_12) return (view.getUint16(p) << 19) >> 19;
+  switch (first) {
+    case INT_16:
+      return view.getInt16(p + 1, true);
+    case INT_24:
+      return view.getUint16(p + 1, true) | (view.getInt8(p + 3) << 16);
+    case INT_32:
+      return view.getInt32(p + 1, true);
+    case INT_64:
+      return view.getInt32(p + 5, true) * TWO_32 + view.getUint32(p + 1, true);
+  }
+  return Number.NaN;
 }
 
 /** Returns the size of the length field that follows an element of `size` bytes. */

@@ -22,6 +22,7 @@ import {
   backBytes,
   EMPTY_COMPACT_BYTES,
   elementBytes,
+  integerOf,
   isShortText,
   isSoundCompactList,
   sameBytes,
@@ -33,6 +34,7 @@ const HEADER_BYTES = 6;
 const END = 0xff;
 const MANY = 65535;
 const MAX_LOOP_COPY = 24;
+const TWO_32 = 4294967296;
 
 const STRING_6 = 0x80;
 const STRING_12 = 0xe0;
@@ -71,7 +73,9 @@ export class CompactList {
   private encoding = 0;
   private dataBytes = 0;
   private integer = Number.NaN;
-  private bigInteger = 0n;
+  /** The signed halves of an integer of 64 bits. Timestamps are such integers, and a bigint would be allocated. */
+  private high = 0;
+  private low = 0;
 
   private readonly texts = Buffer.alloc(TEXT_SLOTS * TEXT_SLOT_BYTES);
   private readonly textView = new DataView(this.texts.buffer, this.texts.byteOffset, this.texts.length);
@@ -195,22 +199,18 @@ export class CompactList {
     const first = u8[p];
     if (first < 0x80) return this.readInteger(first);
     if (first < 0xc0) return this.readString(segment, p + 1, first & 63);
-    if (first < 0xe0) return this.readInteger(((((first & 31) << 8) | u8[p + 1] | 0) << 19) >> 19);
-    if (first < 0xf0) return this.readString(segment, p + 2, ((first & 15) << 8) | u8[p + 1]);
+    if ((first & 0xf0) === STRING_12) return this.readString(segment, p + 2, ((first & 15) << 8) | u8[p + 1]);
     const view = this.arena.view[segment];
-    switch (first) {
-      case STRING_32:
-        return this.readString(segment, p + 5, view.getUint32(p + 1, true));
-      case INT_16:
-        return this.readInteger(view.getInt16(p + 1, true));
-      case INT_24:
-        return this.readInteger(view.getUint16(p + 1, true) | (view.getInt8(p + 3) << 16) | 0);
-      case INT_32:
-        return this.readInteger(view.getInt32(p + 1, true));
-      case INT_64:
-        return this.readBig(view.getBigInt64(p + 1, true));
-    }
-    throw new Error(`compact list: invalid first byte ${first}`);
+    if (first === STRING_32) return this.readString(segment, p + 5, view.getUint32(p + 1, true));
+    const value = integerOf(view, p);
+    if (Number.isSafeInteger(value)) return this.readInteger(value);
+    if (first !== INT_64) throw new Error(`compact list: invalid first byte ${first}`);
+    this.readBig(view.getBigInt64(p + 1, true));
+  }
+
+  /** Returns the value of the element at `at` without printing it, or NaN for a string. See `value`. */
+  integerAt(h: number, at: number): number {
+    return integerOf(this.arena.view[h >>> SEGMENT_SHIFT], this.base(h) + at);
   }
 
   private readString(segment: number, start: number, length: number): void {
@@ -229,10 +229,8 @@ export class CompactList {
   }
 
   private readBig(big: bigint): void {
-    const value = Number(big);
-    if (Number.isSafeInteger(value)) return this.readInteger(value);
     this.isInteger = true;
-    this.value = value;
+    this.value = Number(big);
     const start = this.textSlot();
     this.vEnd = start + this.texts.write(big.toString(), start, 'latin1');
   }
@@ -327,14 +325,10 @@ export class CompactList {
         );
       case INT_13:
         return u8[p + 1] === (this.integer & 255);
-      case INT_64:
-        return this.arena.view[h >>> SEGMENT_SHIFT].getBigInt64(p + 1, true) === this.bigInteger;
     }
-    // The integer has 16, 24 or 32 bits.
     const view = this.arena.view[h >>> SEGMENT_SHIFT];
-    if (encoding === INT_16) return view.getInt16(p + 1, true) === this.integer;
-    if (encoding === INT_32) return view.getInt32(p + 1, true) === this.integer;
-    return (view.getUint16(p + 1, true) | (view.getInt8(p + 3) << 16) | 0) === this.integer;
+    if (encoding !== INT_64) return integerOf(view, p) === this.integer;
+    return view.getInt32(p + 1, true) === this.low && view.getInt32(p + 5, true) === this.high;
   }
 
   /** Returns the size that an element with these bytes needs in a list. */
@@ -530,7 +524,8 @@ export class CompactList {
         const big = parseInt64(bytes, start, end);
         if (big !== null) {
           this.encoding = INT_64;
-          this.bigInteger = big;
+          this.high = Number(big >> 32n);
+          this.low = Number(BigInt.asIntN(32, big));
           return 10;
         }
       }
@@ -564,7 +559,8 @@ export class CompactList {
       return 6;
     }
     this.encoding = INT_64;
-    this.bigInteger = BigInt(value);
+    this.high = Math.floor(value / TWO_32) | 0;
+    this.low = value | 0;
     return 10;
   }
 
@@ -601,7 +597,8 @@ export class CompactList {
         return;
       case INT_64:
         view.setUint8(p, INT_64);
-        view.setBigInt64(p + 1, this.bigInteger, true);
+        view.setInt32(p + 1, this.low, true);
+        view.setInt32(p + 5, this.high, true);
         view.setUint8(p + 9, 9);
         return;
     }

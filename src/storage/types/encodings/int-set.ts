@@ -25,6 +25,23 @@ const TEXT_SLOT_BYTES = 24;
 /** The limit of Redis: sizes must fit into 32 bits. */
 export const MAX_INT_SET_ENTRIES = 2 ** 30;
 
+/**
+ * Returns the index of the first integer that is not below `probe`, among `count` integers of 2 or 4 bytes from byte
+ * `first` on. The last integer must not be below `probe`. The binary search does not branch on the data, which is
+ * unpredictable.
+ */
+function searchNarrow(view: DataView, first: number, count: number, width: number, probe: number): number {
+  const shift = width >> 1;
+  let low = 0;
+  for (let length = count; length > 1; length -= length >> 1) {
+    const half = length >> 1;
+    const at = first + ((low + half - 1) << shift);
+    const value = width === 2 ? view.getInt16(at, true) : view.getInt32(at, true);
+    low += Math.imul(half, +(value < probe));
+  }
+  return low;
+}
+
 /** Works on any set of one arena. Set the probe, call `find`, and then `add` or `remove`. */
 export class IntSet {
   readonly arena: Arena;
@@ -133,14 +150,20 @@ export class IntSet {
       this.probeIndex = count;
       return false;
     }
-    // The index is one of the `length` from `low` on. The loop does not branch on the data, which is unpredictable.
+    const low =
+      width === 8 ? this.searchWide(view, first, count) : searchNarrow(view, first, count, width, this.probe | 0);
+    this.probeIndex = low;
+    return this.compare(view, first + low * width, width) === 0;
+  }
+
+  /** Works like `searchNarrow` for integers of 8 bytes and the probe. */
+  private searchWide(view: DataView, first: number, count: number): number {
     let low = 0;
     for (let length = count; length > 1; length -= length >> 1) {
       const half = length >> 1;
-      low += half * Number(this.compare(view, first + (low + half - 1) * width, width) < 0);
+      low += half * Number(this.compare(view, first + (low + half - 1) * 8, 8) < 0);
     }
-    this.probeIndex = low;
-    return this.compare(view, first + low * width, width) === 0;
+    return low;
   }
 
   /** Compares the integer at byte `at` with the probe, which fits into `width`: < 0, 0 or > 0. */

@@ -39,8 +39,10 @@ export class SortedSetList {
   /** Returns the score of the member at `at`. */
   scoreAt(h: number, at: number): number {
     const list = this.list;
-    list.read(h, list.next(h, at));
-    if (list.isInteger) return list.value;
+    const scoreAt = at + list.sizeAt(h, at);
+    const integer = list.integerAt(h, scoreAt);
+    if (!Number.isNaN(integer)) return integer;
+    list.read(h, scoreAt);
     return parseFloatStrict(list.vBuf, list.vStart, list.vEnd);
   }
 
