@@ -8,6 +8,8 @@ export type CompareTied = (a: number, b: number) => number;
 
 /** Runs of this length are sorted by insertion. */
 const RUN = 8;
+/** Up to this limit, one pass selects the first elements. */
+const MAX_SELECTED = 32;
 
 /**
  * Sorts order[0, count), which are indexes of `keys`. `sign` is 1 for ascending order, or -1, which also reverses
@@ -21,6 +23,7 @@ export function sortIndexes(
   sign: number,
   limit: number,
 ): void {
+  if (limit <= MAX_SELECTED) return selectFirst(order, count, keys, compareTied, sign, limit);
   for (let i = 1; i < count; i++) {
     const index = order[i];
     let at = i;
@@ -44,6 +47,26 @@ export function sortIndexes(
     }
   }
   if (from !== 0) order.copyWithin(0, count, count + Math.min(limit, count));
+}
+
+/**
+ * Works like `sortIndexes` by an insertion sort that keeps only `limit` indexes. Most elements are compared only with
+ * the last of them.
+ */
+function selectFirst(
+  order: Uint32Array,
+  count: number,
+  keys: Float64Array,
+  compareTied: CompareTied,
+  sign: number,
+  limit: number,
+): void {
+  for (let i = 1; i < count; i++) {
+    const index = order[i];
+    let at = Math.min(i, limit);
+    for (; at > 0 && precedes(index, order[at - 1], keys, compareTied, sign); at--) order[at] = order[at - 1];
+    order[at] = index;
+  }
 }
 
 function precedes(a: number, b: number, keys: Float64Array, compareTied: CompareTied, sign: number): boolean {
