@@ -47,6 +47,7 @@ class GeoFinder {
   /** The argument index of the key that gets the result, or 0 if there is none. */
   storeKey = 0;
   storesDistances = false;
+  private readonly stored = new ScoreCollector();
   private scores: number[] = [];
   private withDistance = false;
   private withHash = false;
@@ -200,8 +201,9 @@ class GeoFinder {
       let left = sets.to - sets.from;
       if (left > 0) sets.seekRank(root, encoding, sets.from);
       for (; left > 0 && collector.count < limit; left--) {
-        sets.loadElement();
+        sets.loadScore();
         if (shape.contains(sets.score)) {
+          sets.loadMember();
           collector.append(sets.mBuf, sets.mStart, sets.mEnd, shape.distance);
           this.scores.push(sets.score);
         }
@@ -242,7 +244,8 @@ class GeoFinder {
   storedResult(): ScoreCollector {
     const found = this.collector;
     const { order, bytes, starts, lengths, scores: distances } = found;
-    const result = new ScoreCollector();
+    const result = this.stored;
+    result.clear();
     for (let i = 0; i < found.orderCount; i++) {
       const n = order[i];
       const score = this.storesDistances ? distances[n] / this.shape.meters : this.scores[n];

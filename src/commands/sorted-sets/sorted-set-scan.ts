@@ -2,7 +2,7 @@
 
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { afterEachServer } from '../../env/module-state.ts';
-import { formatDouble, formatG17 } from '../../resp/numbers.ts';
+import { formatG17 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import type { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
@@ -23,26 +23,27 @@ export const SORTED_SET_WALK: MemberWalk = {
   replyAll(pattern, reply, namesOnly) {
     let replies = 0;
     for (let more = sets.seekRank(root, 0, 0); more; more = sets.next()) {
-      sets.loadElement();
-      replies += replyLoaded(namesOnly ? null : formatDouble(sets.score), pattern, reply);
+      sets.loadMember();
+      if (!replyIfMatched(pattern, reply)) continue;
+      replies += namesOnly ? 1 : 2;
+      // A listpack has the text of the score.
+      if (!namesOnly && sets.loadStoredScore()) reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
     }
     return replies;
   },
   scan: (cursor, visit) => sets.index.table.scan(sets.index.tableOf(root), cursor, visit),
   replyAt(position, pattern, reply, namesOnly) {
     sets.loadEntry(position);
-    return replyLoaded(namesOnly ? null : formatG17(sets.index.scoreOf(position)), pattern, reply);
+    if (!replyIfMatched(pattern, reply)) return 0;
+    if (namesOnly) return 1;
+    reply.bulkText(formatG17(sets.index.scoreOf(position)));
+    return 2;
   },
 };
 
-/**
- * Writes the loaded member if it matches the pattern, and `score` unless that is null. Returns the number of replies
- * written.
- */
-function replyLoaded(score: string | null, pattern: GlobPattern, reply: ReplyWriter): number {
-  if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return 0;
+/** Writes the loaded member and returns true, if the member matches the pattern. */
+function replyIfMatched(pattern: GlobPattern, reply: ReplyWriter): boolean {
+  if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return false;
   reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
-  if (score === null) return 1;
-  reply.bulkText(score);
-  return 2;
+  return true;
 }

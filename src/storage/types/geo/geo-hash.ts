@@ -134,14 +134,12 @@ export function cosine(degrees: number): number {
 
 /** Returns the standard geohash of a position: 11 characters, latitudes up to 90. */
 export function geohashText(point: GeoPoint): string {
-  const bits = BigInt(
-    interleave(
-      cellIndex(point.latitude, TEXT_LATITUDE, SCORE_STEP),
-      cellIndex(point.longitude, MAX_LONGITUDE, SCORE_STEP),
-    ),
+  const bits = interleave(
+    cellIndex(point.latitude, TEXT_LATITUDE, SCORE_STEP),
+    cellIndex(point.longitude, MAX_LONGITUDE, SCORE_STEP),
   );
   let text = '';
-  for (let i = 1; i < TEXT_CHARACTERS; i++) text += ALPHABET[Number((bits >> BigInt(52 - i * 5)) & 31n)];
+  for (let i = 1, place = 2 ** 47; i < TEXT_CHARACTERS; i++, place /= 32) text += ALPHABET[(bits / place) & 31];
   // The 52 bits fill ten characters. Redis writes 0 for the last one.
   return text + ALPHABET[0];
 }

@@ -456,9 +456,14 @@ export class SortedSets implements ValueKind {
 
   /** Fills the member registers and `score`. */
   loadElement(): void {
+    this.loadScore();
+    this.loadMember();
+  }
+
+  /** Fills `score`. In encoding 1 this does not read the member's entry, which is often a cache miss. */
+  loadScore(): void {
     if (this.cursorEncoding !== LIST) this.score = this.index.tree.key();
     else this.score = this.small.scoreAt(this.cursorRoot, this.cursorAt);
-    this.loadMember();
   }
 
   /** Fills the member registers with the member of an entry of encoding 1. */
