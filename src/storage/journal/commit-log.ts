@@ -23,6 +23,11 @@ export const COMMIT_LOG_BYTES = 2 ** 20;
 const MAX_COMMIT_BYTES = 256 * 1024;
 /** The system may have failed to write older bytes and dropped them, which only a sync of their file reports. */
 const MAX_AGE_MS = 2000;
+/**
+ * Commits of a single shard ask for the log after this many. Its sync writes no metadata, unlike that of a growing
+ * file, but a server that seldom syncs would not recover the cost of creating it.
+ */
+const COMMITS_WITHOUT_LOG = 256;
 
 export const ENTRY_MAGIC = Buffer.from('SKC1', 'latin1');
 /** The offsets of the fields in an entry. */
@@ -35,6 +40,7 @@ export class CommitLog {
   private readonly words: readonly JournalWords[];
   private readonly files: Files;
   private buf: Buffer | null = null;
+  private commitsWithoutLog = 0;
 
   constructor(memory: JournalMemory, words: readonly JournalWords[], files: Files) {
     this.i32 = new Int32Array(memory.control);
@@ -62,7 +68,8 @@ export class CommitLog {
       bytes += ENTRY.bytes + ends[shard] - f64[durableBytes];
     }
     if (bytes > MAX_COMMIT_BYTES) return false;
-    if (this.fd < 0 && shards.length > 1) Atomics.store(i32, GLOBAL.commitLogWanted, 1);
+    if (this.fd < 0 && (shards.length > 1 || ++this.commitsWithoutLog > COMMITS_WITHOUT_LOG))
+      Atomics.store(i32, GLOBAL.commitLogWanted, 1);
     const start = f64[GLOBAL_F64.commitLogEnd];
     if (this.fd < 0 || start + bytes > COMMIT_LOG_BYTES) return false;
     const buf = (this.buf ??= Buffer.allocUnsafeSlow(MAX_COMMIT_BYTES));

@@ -69,6 +69,12 @@ test('a commit of several shards asks for a log, and then syncs only that', () =
   expect(again.files.exists(commitLogPath(world.place))).toBe(false);
 });
 
+test('many commits of one shard ask for a log, too', () => {
+  const world = new JournalWorld(new MemoryFiles(), SHARDS, POLICY.always);
+  for (let i = 0; i < 300; i++) commit(world, [1], `k${i}`);
+  expect(world.control.wantsCommitLog).toBe(true);
+});
+
 test('the files follow after a second, with a long commit, and when the log is full', () => {
   const world = withLog();
   commit(world, [0, 2], 'a');
