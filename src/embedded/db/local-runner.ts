@@ -37,7 +37,7 @@ import { replyValue, withCause } from './reply-values.ts';
 import { Request } from './request.ts';
 import { checkSize, SMALL_BYTES } from './request-size.ts';
 import { checkStack } from './stack-check.ts';
-import { LocalTransaction } from './transactions/local-transaction.ts';
+import { LocalTransaction, type LocalTransactionDeps } from './transactions/local-transaction.ts';
 
 /** A call gives up if it could not begin within this time. */
 const MAX_WAIT_MS = 5000;
@@ -60,6 +60,7 @@ export class LocalRunner implements CommandRunner {
   private readonly upkeep: LoopUpkeep;
   private readonly pool: ConnectionPool<LocalConnection>;
   private readonly fastPath: GetFastPath;
+  private readonly transactionDeps: LocalTransactionDeps;
   /** With `rename-command`, only the dispatcher knows which command a name stands for. */
   private readonly hasRenames: boolean;
   private readonly databases: number;
@@ -81,12 +82,20 @@ export class LocalRunner implements CommandRunner {
     this.fastPath = new GetFastPath(worker);
     this.hasRenames = worker.settings.text('rename-command') !== '';
     this.databases = worker.settings.number('databases');
+    this.transactionDeps = {
+      worker,
+      host,
+      knownCommand: (command) => this.knownCommand(command),
+      fail: (error) => this.failure(error),
+    };
     this.pool = new ConnectionPool((db) => {
       if (host.hasEnded) throw this.closedError();
       return new LocalConnection(this.worker, db, () => this.closedError());
     });
     // The program may keep its `db`. Each call asks `hasEnded` before it uses one of these.
-    host.afterThreads(() => Object.assign(this, { worker: null, upkeep: null, fastPath: null, connection: null }));
+    host.afterThreads(() =>
+      Object.assign(this, { worker: null, upkeep: null, fastPath: null, transactionDeps: null, connection: null }),
+    );
   }
 
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
@@ -121,7 +130,7 @@ export class LocalRunner implements CommandRunner {
   transaction(timeoutMs: number, body: RunBody): void {
     this.checkUsable();
     this.isRunning = true;
-    const transaction = new LocalTransaction(this.worker, this.host, timeoutMs, body, (error) => this.failure(error));
+    const transaction = new LocalTransaction(this.transactionDeps, timeoutMs, body);
     let session: Session | undefined;
     try {
       if (this.pool.active !== null) this.awaitAsyncCalls();
@@ -285,8 +294,8 @@ export class LocalRunner implements CommandRunner {
       args.located = 0;
       reply.resp = 3;
       reply.max = start + this.maxReplyBytes;
-      const isKnown = single?.oneKey === true && !this.hasRenames;
-      const verdict = isKnown ? dispatcher.dispatchCommand(session, single, args) : dispatcher.dispatch(session, args);
+      const known = this.knownCommand(single);
+      const verdict = known ? dispatcher.dispatchCommand(session, known, args) : dispatcher.dispatch(session, args);
       const fits = !reply.isCut && reply.pos <= reply.max;
       reply.max = Number.POSITIVE_INFINITY;
       if (verdict !== ANSWERED) return false;
@@ -299,6 +308,11 @@ export class LocalRunner implements CommandRunner {
     } catch (error) {
       throw this.failure(error);
     }
+  }
+
+  /** Returns the command if the lookup of its name can be skipped, and otherwise null. */
+  private knownCommand(command: Command | null): Command | null {
+    return command?.oneKey === true && !this.hasRenames ? command : null;
   }
 
   /**

@@ -101,7 +101,8 @@ export class Request {
    * anything else, and SKEIN_OUT_OF_RANGE for a number that looks like an integer but may have been rounded.
    */
   add(word: unknown): void {
-    if (typeof word !== 'string') this.addOther(word);
+    if (typeof word === 'number' && (word | 0) === word) this.addInteger(word);
+    else if (typeof word !== 'string') this.addOther(word);
     else if (word.length > LOOP_CHARACTERS || !this.addAscii(word)) this.addText(word);
   }
 
@@ -143,6 +144,15 @@ export class Request {
     if (all > 0x7f) return false;
     this.endWord(start, start + length);
     return true;
+  }
+
+  /** Writes the digits of a 32-bit integer without making a string of them. */
+  private addInteger(value: number): void {
+    this.reserve(LOOP_CHARACTERS + HEADER_BYTES);
+    let length = value < 0 ? 2 : 1;
+    for (let limit = 10; Math.abs(value) >= limit; limit *= 10) length++;
+    const start = this.header(DOLLAR, length);
+    this.endWord(start, writeInteger(this.buf, start, value));
   }
 
   private addText(text: string): void {

@@ -1,4 +1,5 @@
 /** The body of one `db.transaction()` on the thread of the server. */
+import type { Command } from '../../../engine/api/command.ts';
 import type { OpenTransaction, TransactionBody } from '../../../engine/api/session/open-transaction.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { EmbeddedHost } from '../../embedded-host.ts';
@@ -11,52 +12,50 @@ import { checkSize, SMALL_BYTES } from '../request-size.ts';
 import { checkStack } from '../stack-check.ts';
 import { timeoutReason, transactionAborted } from './transaction.ts';
 
+export interface LocalTransactionDeps {
+  readonly worker: WorkerThread;
+  readonly host: EmbeddedHost;
+  /** Returns the command of a request if its name need not be looked up, and otherwise null. */
+  knownCommand(command: Command | null): Command | null;
+  /** Ends the server after an internal error, and returns the error for the caller. */
+  fail(error: unknown): Error;
+}
+
 /**
  * Connects the program's function to the engine. The function runs inside EXEC and cannot be interrupted, so the
  * deadline is checked at each call and before the commit.
  */
 export class LocalTransaction {
-  private readonly worker: WorkerThread;
-  private readonly host: EmbeddedHost;
+  private readonly deps: LocalTransactionDeps;
   private readonly timeoutMs: number;
   private readonly body: RunBody;
-  private readonly fail: (error: unknown) => Error;
   private deadlineMs = 0;
   /** The error for the caller after an abort, or null. */
   abortError: Error | null = null;
 
-  /** `fail` ends the server after an internal error, and returns the error for the caller. */
-  constructor(
-    worker: WorkerThread,
-    host: EmbeddedHost,
-    timeoutMs: number,
-    body: RunBody,
-    fail: (error: unknown) => Error,
-  ) {
-    this.worker = worker;
-    this.host = host;
+  constructor(deps: LocalTransactionDeps, timeoutMs: number, body: RunBody) {
+    this.deps = deps;
     this.timeoutMs = timeoutMs;
     this.body = body;
-    this.fail = fail;
   }
 
   readonly run: TransactionBody = (open) => {
     this.deadlineMs = realUptime() + this.timeoutMs;
     const commits = this.body((request) => this.call(open, request));
     // The program may have caught the error of a failed server, whose half-changed shards must not commit.
-    if (this.host.hasEnded) throw serverClosed();
+    if (this.deps.host.hasEnded) throw serverClosed();
     if (commits) this.checkAbort(open);
     return commits;
   };
 
   private call(open: OpenTransaction, request: Request): unknown {
     checkStack(request);
-    if (this.host.hasEnded) throw serverClosed();
-    if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
+    if (this.deps.host.hasEnded) throw serverClosed();
+    if (request.end > SMALL_BYTES) checkSize(request, this.deps.worker.settings);
     try {
-      open.call(request.args, request.db);
+      open.call(request.args, request.db, this.deps.knownCommand(request.command));
     } catch (error) {
-      throw this.fail(error);
+      throw this.deps.fail(error);
     }
     this.checkAbort(open);
     if (this.abortError !== null) throw this.abortError;

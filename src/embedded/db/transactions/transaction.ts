@@ -113,7 +113,8 @@ function outcomeOf(run: () => unknown): Outcome {
   }
 }
 
-function timeoutOf(options: unknown = {}): number {
+function timeoutOf(options: unknown): number {
+  if (options === undefined) return DEFAULT_TIMEOUT_MS;
   const { timeout = DEFAULT_TIMEOUT_MS, ...others } = Object(options);
   const isValid = typeof options === 'object' && Object.keys(others).length === 0;
   if (isValid && Number.isSafeInteger(timeout) && timeout > 0) return timeout;

@@ -17,8 +17,11 @@ export interface OpenTransaction {
   readonly reply: ReplyWriter;
   /** The reason why the transaction can no longer commit, or null. */
   readonly abortReason: string | null;
-  /** Runs a command in database `db`. If `abortReason` is set afterwards, `reply` is not valid. */
-  call(args: Args, db: number): void;
+  /**
+   * Runs a command in database `db`. If `abortReason` is set afterwards, `reply` is not valid. `known` saves the lookup
+   * of the name, and must be what that would find.
+   */
+  call(args: Args, db: number, known?: CommandInfo | null): void;
   /** Makes the transaction roll back when its body returns. Later calls do nothing. */
   abort(reason: string): void;
 }

@@ -11,10 +11,11 @@
  */
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
-import type { Command } from '../../api/command.ts';
+import { type Command, withHandlers } from '../../api/command.ts';
 import { type OpenTransaction, runsInTransaction, TRANSACTION_ABORTED } from '../../api/session/open-transaction.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import { QUEUED_HEAP_BYTES } from '../../api/session/transaction.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
@@ -108,11 +109,11 @@ export class InteractiveTransaction implements OpenTransaction {
     this.abortReason ??= reason;
   }
 
-  call(args: Args, db: number): void {
+  call(args: Args, db: number, known: CommandInfo | null = null): void {
     if (this.abortReason !== null) return;
     const { session, reply, deps } = this;
     const { executor } = deps;
-    const command = executor.commands.lookup(args);
+    const command = known === null ? executor.commands.lookup(args) : withHandlers(known);
     reply.rewind(0);
     const refusal = refuseByForm(session, command, args) ?? this.refuse(command!, db);
     if (refusal !== null) {
