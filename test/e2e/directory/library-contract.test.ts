@@ -172,7 +172,8 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     // @ts-expect-error
     expect(() => db.transaction((tx) => tx.incr('a'), { timeOut: 5 })).toThrow(INVALID_ARGUMENT);
     // @ts-expect-error
-    expect(() => transact((tx) => tx.scriptFlush())).toThrow('cannot be rolled back');
+    expect(() => transact((tx) => tx.scriptFlush())).toThrow('SCRIPT FLUSH is not allowed in a transaction');
+    expect(() => transact((tx) => void tx.call('CONFIG', 'GET', 'hz'))).toThrow('CONFIG GET is not allowed in a');
     const swallowing = (): void =>
       expect(() => db.transaction((tx) => tx.incr('a') + tx.llen('a'))).toThrow('WRONGTYPE');
     expect(() => transact(swallowing)).toThrow(ABORTED);

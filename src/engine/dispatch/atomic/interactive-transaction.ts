@@ -140,7 +140,8 @@ export class InteractiveTransaction implements OpenTransaction {
     const { facts, executor } = this.deps;
     if (db >= executor.ctx.spaces[0].databases) return NO_DATABASE;
     if (runsInTransaction(command)) return refuseByState(command, facts, facts.stateBits());
-    return `ERR ${command.fullName.replace('|', ' ').toUpperCase()} cannot be rolled back. Run it outside the transaction`;
+    const name = command.fullName.replace('|', ' ').toUpperCase();
+    return `ERR ${name} is not allowed in a transaction. Run it before or after the transaction`;
   }
 
   /** Charges a write to the limits that also apply to the queue of MULTI. Returns false after an abort. */
