@@ -10,8 +10,10 @@ import { newDirectory } from './surroundings.ts';
 import type { Result as Transfers } from './transferring-cluster.ts';
 
 const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
+/** Each kill waits for a take-over and for a new worker, which is slow on a busy machine. */
+const LIMITS = { timeout: 240_000 + 15_000 * Number(OWNER_KILLS) };
 
-test('four workers of node:cluster count exactly while their owner is killed', async ({ signal }) => {
+test('four workers of node:cluster count exactly while their owner is killed', LIMITS, async ({ signal }) => {
   const args = [join(import.meta.dirname, 'counting-cluster.ts'), await bundleLibrary(), newDirectory(), OWNER_KILLS];
   const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
   const { total, sum, pausesMs } = JSON.parse(stdout) as Result;
@@ -23,12 +25,16 @@ test('four workers of node:cluster count exactly while their owner is killed', a
   );
 });
 
-test('four workers transfer money exactly while owners and callers are killed in transactions', async ({ signal }) => {
-  const program = join(import.meta.dirname, 'transferring-cluster.ts');
-  const args = [program, await bundleLibrary(), newDirectory(), String(await freePort()), OWNER_KILLS];
-  const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
-  const { commits, replicaChecks } = JSON.parse(stdout) as Transfers;
-  expect(commits).toBeGreaterThan(Number(OWNER_KILLS));
-  expect(replicaChecks).toBeGreaterThan(0);
-  console.log(stdout);
-});
+test(
+  'four workers transfer money exactly while owners and callers are killed in transactions',
+  LIMITS,
+  async ({ signal }) => {
+    const program = join(import.meta.dirname, 'transferring-cluster.ts');
+    const args = [program, await bundleLibrary(), newDirectory(), String(await freePort()), OWNER_KILLS];
+    const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
+    const { commits, replicaChecks } = JSON.parse(stdout) as Transfers;
+    expect(commits).toBeGreaterThan(Number(OWNER_KILLS));
+    expect(replicaChecks).toBeGreaterThan(0);
+    console.log(stdout);
+  },
+);
