@@ -104,6 +104,7 @@ test('a transaction that cannot begin throws before its function runs', async ()
   const { db } = server;
   await db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
   expect(() => db.transaction(() => expect.unreachable())).toThrow(withCode('SKEIN_MUST_WAIT'));
+  expect(db.multi().get('n').exec()).toEqual([null]);
   await db.async.call('CLIENT', 'UNPAUSE');
   expect(db.transaction((tx) => tx.incr('n'), PATIENT)).toBe(1);
 });
