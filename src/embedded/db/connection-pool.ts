@@ -75,6 +75,11 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     };
   }
 
+  /** Rejects the queued requests if they wait for `connection`, whose server does not answer. */
+  rejectQueuedBehind(connection: Connection, error: unknown): void {
+    if (connection === this.active) while (!this.queue.isEmpty()) this.queue.shift()!.reject(error);
+  }
+
   private async submit(
     request: Request,
     signal: AbortSignal | undefined,

@@ -39,7 +39,8 @@ export class JoinedRunner implements CommandRunner {
       if (id !== this.ownerId) this.epoch++;
       this.ownerId = id;
     };
-    const deps: OwnerConnectionDeps = { link, pulse, sessions: [], onGreeting };
+    const onTimeout = (connection: OwnerConnection, error: Error) => this.pool.rejectQueuedBehind(connection, error);
+    const deps: OwnerConnectionDeps = { link, pulse, sessions: [], onGreeting, onTimeout };
     this.link = link;
     this.connection = new OwnerConnection(deps);
     this.pool = new ConnectionPool(() => new OwnerConnection(deps));

@@ -26,6 +26,8 @@ export interface OwnerConnectionDeps {
   /** The sessions of closed connections. Each is a key for an hour, so they are used again. */
   readonly sessions: OnceSession[];
   onGreeting(ownerId: string): void;
+  /** Called before the calls of a connection fail for a timeout. `unsentError` is for calls that were not sent. */
+  onTimeout(connection: OwnerConnection, unsentError: Error): void;
 }
 
 interface Call {
@@ -216,7 +218,9 @@ export class OwnerConnection implements PooledConnection {
     link.channels.poll();
     if (this.trip !== trip) return;
     const error = pulse.timeoutError(this.deliveries.mayHaveRun);
-    if (this.receiver === null) this.failAll(error, pulse.timeoutError(false));
+    const unsentError = pulse.timeoutError(false);
+    this.deps.onTimeout(this, unsentError);
+    if (this.receiver === null) this.failAll(error, unsentError);
     else this.end(error);
   }
 

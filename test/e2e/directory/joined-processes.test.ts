@@ -8,6 +8,7 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
+import { nextIteration } from '../../../src/env/pauses.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -295,6 +296,20 @@ describe('a blocked owner', () => {
     owner.child.kill('SIGCONT');
     await owner.run('0');
     expect([db.get('k'), info(server, 'process_id')]).toEqual(['v', String(owner.child.pid)]);
+  });
+
+  test.runIf(IS_UNIX)('fails the calls that wait behind the first one together with it', async () => {
+    const { owner, db } = await pair({}, { ownerTimeout: 3000 });
+    await db.async.get('k');
+    owner.child.kill('SIGSTOP');
+    const codes: string[] = [];
+    // Each database has a connection of its own.
+    const calls = [0, 1, 2].map((one) => db.async.withDatabase(one).get('k'));
+    for (const call of calls) call.catch(({ code }) => codes.push(code));
+    await Promise.allSettled([calls[0]]);
+    await nextIteration();
+    owner.child.kill('SIGCONT');
+    expect(codes).toEqual(calls.map(() => 'SKEIN_OWNER_TIMEOUT'));
   });
 });
 
