@@ -118,15 +118,22 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
       if (this.shared.get(db)?.isClosed !== false) this.shared.set(db, this.connect(db));
       return this.send(this.shared.get(db)!, request, signal);
     }
+    return this.send(this.takeExclusive(db), request, signal);
+  }
+
+  /** Returns a connection for one request. It is free again with the reply, in time for the next queued request. */
+  private takeExclusive(db: number): Connection {
     const idle = this.idle.get(db)?.filter(({ isClosed }) => !isClosed) ?? [];
     const connection = idle.pop() ?? this.connect(db);
     this.idle.set(db, idle);
-    try {
-      return await this.send(connection, request, signal);
-    } finally {
+    connection.onIdle = () => {
+      if (!connection.isIdle) return;
+      connection.onIdle = this.startQueued;
       if (this.idle.get(db)!.length < MAX_IDLE) this.idle.get(db)!.push(connection);
       else connection.close();
-    }
+      this.startQueued();
+    };
+    return connection;
   }
 
   private send(connection: Connection, request: Request, signal: AbortSignal | undefined): Promise<unknown> {

@@ -2,6 +2,7 @@
 
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
 import { type CodedError, skeinError } from '../errors.ts';
+import { abortable } from './abortable.ts';
 import type { PushReceiver } from './command-runner.ts';
 import type { PooledConnection } from './connection-pool.ts';
 import { replyValue, withCause } from './reply-values.ts';
@@ -81,12 +82,7 @@ export class DbConnection implements PooledConnection {
   /** An abort closes the connection, which takes back a command that waits. */
   runAsync(request: SentRequest, signal?: AbortSignal): Promise<unknown> {
     if (request.db !== this.db) throw new Error(`A request for database ${request.db} came to database ${this.db}`);
-    if (signal?.aborted) return Promise.reject(signal.reason);
-    const result = this.sendRequest(request, request.frames);
-    if (signal === undefined) return result;
-    const abort = (): void => this.end(signal.reason);
-    signal.addEventListener('abort', abort);
-    return result.finally(() => signal.removeEventListener('abort', abort));
+    return this.sendRequest(request, request.frames, signal);
   }
 
   async subscribe(request: Request, count: number, receiver: PushReceiver): Promise<void> {
@@ -99,9 +95,13 @@ export class DbConnection implements PooledConnection {
     if (!this.isClosed) this.end(this.closedError());
   }
 
-  private sendRequest(request: SentRequest, replies: number): Promise<unknown> {
+  private sendRequest(request: SentRequest, replies: number, signal?: AbortSignal): Promise<unknown> {
     const bytes = request.copyBytes();
-    return new Promise((resolve, reject) => this.enqueue(bytes, replies, request.wantsBuffers, resolve, reject));
+    return abortable(
+      signal,
+      (reason) => this.end(reason),
+      (resolve, reject) => this.enqueue(bytes, replies, request.wantsBuffers, resolve, reject),
+    );
   }
 
   private enqueue(

@@ -6,6 +6,7 @@ import Denque from 'denque';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ServerLink } from '../attach/server-link.ts';
+import { abortable } from '../db/abortable.ts';
 import type { PushReceiver } from '../db/command-runner.ts';
 import type { PooledConnection } from '../db/connection-pool.ts';
 import { errorText, isFailure, replyValue, requestResult } from '../db/reply-values.ts';
@@ -105,12 +106,7 @@ export class OwnerConnection implements PooledConnection {
 
   /** An abort closes the connection, which takes back a command that waits. */
   runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
-    if (signal?.aborted) return Promise.reject(signal.reason);
-    const result = this.send(outgoingOf(request), request.wantsBuffers, mayShareTrip(request));
-    if (signal === undefined) return result;
-    const abort = (): void => this.end(signal.reason);
-    signal.addEventListener('abort', abort);
-    return result.finally(() => signal.removeEventListener('abort', abort));
+    return this.send(outgoingOf(request), request.wantsBuffers, mayShareTrip(request), signal);
   }
 
   async subscribe(request: Request, count: number, pushes: PushReceiver): Promise<void> {
@@ -134,9 +130,18 @@ export class OwnerConnection implements PooledConnection {
     this.receiver?.pushes.onClosed(error as Error);
   }
 
-  private send(request: Outgoing, wantsBuffers: boolean, mayShareTrip: boolean): Promise<unknown> {
+  private send(
+    request: Outgoing,
+    wantsBuffers: boolean,
+    mayShareTrip: boolean,
+    signal?: AbortSignal,
+  ): Promise<unknown> {
     if (this.isClosed) return Promise.reject(this.deps.link.closedError());
-    return new Promise((resolve, reject) => this.add({ request, wantsBuffers, mayShareTrip, resolve, reject }));
+    return abortable(
+      signal,
+      (reason) => this.end(reason),
+      (resolve, reject) => this.add({ request, wantsBuffers, mayShareTrip, resolve, reject }),
+    );
   }
 
   private add(call: Call): void {

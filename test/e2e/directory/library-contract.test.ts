@@ -241,6 +241,21 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(db.call('INFO', 'keyspace')).toContain('keys=1,expires=0,');
   });
 
+  test('queued calls with a signal reuse a connection, and a late abort harms no other call', async () => {
+    const { db } = await start();
+    const connections = (): number => Number(/total_connections_received:(\d+)/.exec(String(db.call('INFO')))![1]);
+    const before = connections();
+    const early = new AbortController();
+    const pending = Array.from({ length: 50 }, () => db.async.withSignal(early.signal).incr('n'));
+    const popped = db.async.blpop('jobs', 0);
+    expect(db.get('n')).toBe('50');
+    early.abort();
+    db.rpush('jobs', 'job');
+    await Promise.allSettled(pending);
+    expect(await popped).toEqual({ key: 'jobs', element: 'job' });
+    expect(connections() - before).toBeLessThan(5);
+  });
+
   // An attached thread does not close the server.
   if (role === 'an attached thread') return;
 
