@@ -4,40 +4,72 @@ import { serverClosed } from '../errors.ts';
 
 /** The `maxStallMs` of a server in this process. A joined process has no limit, because a take-over can take longer. */
 export const MAX_STALL_MS = 5000;
+/** The function of a `watch()` may wait for anything, even for `close()`, so this limit holds in every process. */
+const MAX_WATCH_MS = 5000;
 
 /** Counts the promises of one `Db` that have not settled. Calls that block, such as BLPOP, are not added. */
 export class AsyncCalls {
-  private pending = 0;
-  private closing: PromiseWithResolvers<void> | null = null;
-  private stallTimer: NodeJS.Timeout | undefined;
+  private readonly calls = new PendingPromises();
+  private readonly watches = new PendingPromises();
+  private closing: Promise<void> | null = null;
+  private refusesCalls = false;
 
-  /** Throws SKEIN_SERVER_CLOSED after `close`. */
+  /** Throws SKEIN_SERVER_CLOSED after `close`, once no `watch()` runs any more. */
   checkOpen(): void {
-    if (this.closing !== null) throw serverClosed();
+    if (this.refusesCalls) throw serverClosed();
   }
 
   add<T>(call: Promise<T>): Promise<T> {
-    this.pending++;
-    call.then(this.onSettled, this.onSettled);
-    return call;
+    return this.calls.add(call);
+  }
+
+  /** Counts a `watch()` until the returned function is called. Throws SKEIN_SERVER_CLOSED after `close`. */
+  beginWatch(): () => void {
+    if (this.closing !== null) throw serverClosed();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    void this.watches.add(promise);
+    return resolve;
   }
 
   /**
-   * Refuses new calls, and resolves when the pending calls have settled. It also resolves when none of them has settled
-   * for `maxStallMs`, because CLIENT PAUSE could delay them without limit.
+   * Waits for the running watches, whose functions still need to make calls. Then it refuses new calls, and resolves
+   * when the pending calls have settled. It also resolves when none of them has settled for `maxStallMs`, because
+   * CLIENT PAUSE could delay them without limit.
    */
   close(maxStallMs?: number): Promise<void> {
-    if (this.closing !== null) return this.closing.promise;
-    const { promise, resolve } = (this.closing = Promise.withResolvers());
-    if (this.pending === 0) resolve();
-    else if (maxStallMs !== undefined) this.stallTimer = setTimeout(resolve, maxStallMs);
+    return (this.closing ??= this.drain(maxStallMs));
+  }
+
+  private async drain(maxStallMs: number | undefined): Promise<void> {
+    if (this.watches.count > 0) await this.watches.settled(MAX_WATCH_MS);
+    this.refusesCalls = true;
+    if (this.calls.count > 0) await this.calls.settled(maxStallMs);
+  }
+}
+
+class PendingPromises {
+  count = 0;
+  private onEmpty: (() => void) | null = null;
+  private stallTimer: NodeJS.Timeout | undefined;
+
+  add<T>(promise: Promise<T>): Promise<T> {
+    this.count++;
+    promise.then(this.onSettled, this.onSettled);
     return promise;
+  }
+
+  /** Resolves when `count` drops to 0, or when no promise has settled for `maxStallMs`. Call it only once. */
+  settled(maxStallMs: number | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      this.onEmpty = resolve;
+      if (maxStallMs !== undefined) this.stallTimer = setTimeout(resolve, maxStallMs);
+    });
   }
 
   private readonly onSettled = (): void => {
     this.stallTimer?.refresh();
-    if (--this.pending > 0) return;
+    if (--this.count > 0) return;
     clearTimeout(this.stallTimer);
-    this.closing?.resolve();
+    this.onEmpty?.();
   };
 }

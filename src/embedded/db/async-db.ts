@@ -64,8 +64,10 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
 
   async watch(keys: unknown, body: (multi: QueuedCommands) => unknown, ...surplus: unknown[]): Promise<unknown> {
     checkWatchArguments(body, surplus);
-    const connection = this.#lease();
+    const endWatch = this.#view.scope.asyncCalls.beginWatch();
+    let connection: LeasedConnection | undefined;
     try {
+      connection = this.#lease();
       try {
         await this.#send(connection, ownRequest(this.#view, 'WATCH', keys));
       } catch (error) {
@@ -73,7 +75,8 @@ export class PromiseDb extends Scans<AsyncGenerator<unknown>> {
       }
       return await body(this.#multi(connection));
     } finally {
-      connection.close();
+      connection?.close();
+      endWatch();
     }
   }
 

@@ -268,4 +268,13 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     await closing;
     expect([(await Promise.all(pending)).at(-1), await blocked]).toEqual([1000, 'SKEIN_SERVER_CLOSED']);
   });
+
+  test('close() lets the function of db.async.watch() finish', async () => {
+    const { server, db } = await start();
+    const watching = db.async.watch('n', async (multi) => multi.set('n', Number(await db.async.get('n')) + 1).exec());
+    const closing = server.close();
+    await expect(db.async.watch('n', () => 0)).rejects.toEqual(withCode('SKEIN_SERVER_CLOSED'));
+    expect(await watching).toEqual(['OK']);
+    await closing;
+  });
 });
