@@ -7,7 +7,7 @@ import { serverClosed, skeinError } from '../errors.ts';
 import type { SharedServer } from '../program-api.ts';
 import { attachedReplica, runnerFor } from '../replica/replica.ts';
 import { SharedClock } from '../shared-clock.ts';
-import { AttachedRunner } from './attached-runner.ts';
+import { AttachedRunner, checkNoTransaction } from './attached-runner.ts';
 import { type Answer, CONTROL, LAYOUT_VERSION, type Share } from './link-memory.ts';
 
 /**
@@ -45,6 +45,7 @@ export function attach(shared: SharedServer): Db {
   // A call that waits for the server would keep it from running.
   if (share.threadId === threads.threadId)
     throw skeinError('SKEIN_INVALID_STATE', 'The server runs in this thread: use server.db');
+  checkNoTransaction(share.id);
   const { port1: lifeline, port2 } = new MessageChannel();
   try {
     const admission = ask(control, lifeline, port2);

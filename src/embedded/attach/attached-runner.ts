@@ -8,7 +8,7 @@ import { replyValue } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, SMALL_BYTES } from '../db/request-size.ts';
 import { checkStack } from '../db/stack-check.ts';
-import { serverClosed } from '../errors.ts';
+import { serverClosed, skeinError } from '../errors.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import { BlockingConnection } from './blocking-connection.ts';
 import type { Admission } from './link-memory.ts';
@@ -27,6 +27,18 @@ interface Attachment {
   reads: LocalReads | null;
   connection: BlockingConnection | null;
   transactions: TransactionClient | null;
+}
+
+/** The ids of the servers on which this thread has an open transaction. */
+const inTransaction = new Set<string>();
+
+/**
+ * Throws if this thread has a transaction open on the server. With `ownThread` a thread can have two `Db` objects,
+ * `server.db` and that of `attach()`. The server would serve the other one only after it has aborted the transaction.
+ */
+export function checkNoTransaction(serverId: string): void {
+  if (inTransaction.size === 0 || !inTransaction.has(serverId)) return;
+  throw skeinError('SKEIN_INVALID_STATE', 'In transaction(), only its own db can use the server. Use the argument tx');
 }
 
 /**
@@ -61,9 +73,16 @@ export class AttachedRunner implements CommandRunner {
     throw serverClosed();
   }
 
+  /** The attachment for a new call. The calls of this runner's own transaction do not pass here. */
+  private get available(): Attachment {
+    const attachment = this.attached;
+    checkNoTransaction(attachment.admission.serverId);
+    return attachment;
+  }
+
   run(request: Request): unknown {
     checkStack(request);
-    const attachment = this.attached;
+    const attachment = this.available;
     if (request.end > SMALL_BYTES) this.checkSize(request);
     if (attachment.pool.active !== null) awaitAsyncCalls(attachment);
     const reads = (attachment.reads ??= this.readsOf(attachment));
@@ -73,11 +92,17 @@ export class AttachedRunner implements CommandRunner {
   }
 
   transaction(timeoutMs: number, body: RunBody): void {
-    const attachment = this.attached;
+    const attachment = this.available;
+    const { serverId } = attachment.admission;
     const client = (attachment.transactions ??= this.transactionsOf(attachment));
     awaitAsyncCalls(attachment);
     this.clock.beforeReading?.();
-    if (!client.begin(timeoutMs) || !client.run(body)) throw attachment.link.closedError();
+    inTransaction.add(serverId);
+    try {
+      if (!client.begin(timeoutMs) || !client.run(body)) throw attachment.link.closedError();
+    } finally {
+      inTransaction.delete(serverId);
+    }
   }
 
   private transactionsOf({ admission, lifeline }: Attachment): TransactionClient {
@@ -114,14 +139,14 @@ export class AttachedRunner implements CommandRunner {
 
   /** Reads go to the server, too, because they must not overtake the writes that were called before them. */
   async runAsync(request: Request, signal?: AbortSignal): Promise<unknown> {
-    const { link, pool } = this.attached;
+    const { link, pool } = this.available;
     if (request.end > SMALL_BYTES) this.checkSize(request);
     this.clock.beforeReading?.();
     return pool.runAsync(request, signal).finally(link.hold());
   }
 
   lease(db: number): LeasedConnection {
-    const { link, pool } = this.attached;
+    const { link, pool } = this.available;
     const connection = pool.lease(db);
     const release = link.hold();
     return {

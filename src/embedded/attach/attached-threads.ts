@@ -109,6 +109,7 @@ export class AttachedThreads {
     threads.set(number, new ServedThread(worker, slot, name));
     const { shared, journal, settings, hotKeys, pubsub } = worker.start;
     return {
+      serverId: this.share.id,
       control: this.share.control,
       slot,
       shared,

@@ -138,6 +138,8 @@ export function resetSlot(slot: SlotMemory): void {
 
 /** All that a thread needs to use a server. */
 export interface Admission {
+  /** See Share.id. */
+  readonly serverId: string;
   readonly control: SharedArrayBuffer;
   readonly slot: SlotMemory;
   readonly shared: SharedMemory;

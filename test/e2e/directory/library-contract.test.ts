@@ -278,3 +278,19 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     await closing;
   });
 });
+
+test('in a transaction, another db of the same server and thread throws at once', async () => {
+  const { server, db: attached } = await ROLES['an attached thread']({});
+  for (const [db, other] of [
+    [server.db, attached],
+    [attached, server.db],
+  ]) {
+    const [refused] = db.transaction(() => {
+      for (const call of [() => other.incr('n'), () => other.get('n'), () => other.transaction(() => 0)])
+        expect(call).toThrow(INVALID_STATE);
+      return [other.async.incr('n')];
+    });
+    await expect(refused).rejects.toEqual(INVALID_STATE);
+    expect(other.get('n')).toBe(null);
+  }
+});
