@@ -37,6 +37,20 @@ export function proofPath({ dir }: Place, nonce: string): string {
   return join(dir, `.skein-${Buffer.from(nonce, 'hex').toString('hex')}.proof`);
 }
 
+/** Returns the place whose door is the socket of the gateway (gateway-thread.ts). */
+export function gatewayPlace({ dir, name }: Place): Place {
+  return { dir, name: `${name}.gateway` };
+}
+
+/** Removes the door of a place, whoever has put it there. The lock of `lockOwnership` must be held. */
+export function removeDoor({ dir, name }: Place): void {
+  removeQuietly(systemFiles, join(dir, doorFile(name)));
+}
+
+function doorFile(name: string): string {
+  return `.skein-${crc32(name).toString(16)}.door`;
+}
+
 export interface FoundDoor {
   readonly address: string;
   readonly secret: string | null;
@@ -57,7 +71,7 @@ export class DoorPath {
 
   constructor({ dir, name }: Place) {
     this.dir = dir;
-    this.file = `.skein-${crc32(name).toString(16)}.door`;
+    this.file = doorFile(name);
     this.path = join(dir, this.file);
     this.fd = IS_WINDOWS ? -1 : fs.openSync(dir, 'r');
   }

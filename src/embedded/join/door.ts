@@ -28,7 +28,7 @@ import {
   type ToOwner,
   type Welcome,
 } from './door-messages.ts';
-import { DoorPath, type Place, proofPath } from './door-path.ts';
+import { DoorPath, gatewayPlace, type Place, proofPath, removeDoor } from './door-path.ts';
 import { Gateway } from './gateway.ts';
 import { SharedSettings } from './shared-settings.ts';
 
@@ -73,6 +73,8 @@ export class Door {
 
   /** Begins to listen. The lock of `lockOwnership` must be held. Rejects with system errors. */
   async open(): Promise<void> {
+    // A killed owner may have left it, and this one may never start a gateway that would replace it.
+    removeDoor(gatewayPlace(this.place));
     const path = new DoorPath(this.place);
     const listener = net.createServer({ allowHalfOpen: true }, (socket) => this.host.watch(this.receive(socket)));
     this.host.atExit(() => {

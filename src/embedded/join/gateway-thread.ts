@@ -10,7 +10,7 @@ import { type ChannelListener, Channels } from '../attach/channels.ts';
 import { SLOT, type SlotMemory, transactionBellOf } from '../attach/link-memory.ts';
 import { relayChannel } from './channel-socket.ts';
 import { nextMessage, type ToOwner } from './door-messages.ts';
-import { DoorPath, type Place } from './door-path.ts';
+import { DoorPath, gatewayPlace, type Place } from './door-path.ts';
 
 /** What the gateway thread gets at its start. */
 export interface GatewayData {
@@ -21,11 +21,6 @@ export interface GatewayData {
 }
 
 const NOT_RELAYED: ChannelListener = { onBytes() {}, onSent() {}, onClosed() {} };
-
-/** Returns the socket path of the gateway, which lies beside that of the owner. */
-export function gatewayPath({ dir, name }: Place): DoorPath {
-  return new DoorPath({ dir, name: `${name}.gateway` });
-}
 
 /**
  * Listens, and then posts a message to `owner`. Any message from `owner` closes all sockets, which ends the thread.
@@ -49,7 +44,7 @@ export async function runGateway(owner: MessagePort, { place, token, slot }: Gat
     relayChannel(channels, channel, socket);
     socket.resume();
   });
-  const path = gatewayPath(place);
+  const path = new DoorPath(gatewayPlace(place));
   try {
     await path.listen(listener);
   } catch (error) {

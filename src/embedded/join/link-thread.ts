@@ -31,8 +31,7 @@ import {
   sendMessage,
   type Welcome,
 } from './door-messages.ts';
-import { DoorPath, lockOwnership, proofPath } from './door-path.ts';
-import { gatewayPath } from './gateway-thread.ts';
+import { DoorPath, gatewayPlace, lockOwnership, proofPath } from './door-path.ts';
 import { type FromLink, type LinkData, Pulse, TICK_MS } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
@@ -268,7 +267,8 @@ export class LinkThread {
     const request = enter(entrance, 'transactions').on('error', () => {});
     const answer = await nextMessage<FromOwner>(request);
     request.destroy();
-    const found = answer?.kind === 'gateway' ? (this.gateway ??= gatewayPath(this.data.place)).find() : null;
+    if (answer?.kind === 'gateway') this.gateway ??= new DoorPath(gatewayPlace(this.data.place));
+    const found = answer?.kind === 'gateway' ? this.gateway!.find() : null;
     if (found !== null && channel.listener !== null) {
       const socket = enter({ ...entrance, address: found.address }, 'transactions');
       socket.write(begin);
