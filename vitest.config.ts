@@ -56,7 +56,7 @@ const BEFORE_MERGE = [
   'test/e2e/crash/{killed-transactions,replayed-records}.test.ts',
   'test/e2e/differential/{acl-rules,generated-commands,lua-strings,lua-syntax,lua-wasm,newer-commands}.test.ts',
   'test/e2e/differential/{random-commands,sort-commands}.test.ts',
-  'test/e2e/directory/{joined-processes,library-contract,one-owner,removed-directory,unusual-processes}.test.ts',
+  'test/e2e/directory/{joined-processes,leftover-sockets,library-contract,one-owner,removed-directory,unusual-processes}.test.ts',
   'test/e2e/embedded-replica/options-and-threads.test.ts',
   'test/e2e/features/{*-clients,feature-list,vector-graphs}.test.ts',
   'test/e2e/fuzz/{command-reach,records-fuzz}.test.ts',

@@ -28,6 +28,7 @@ import { LocalRunner } from './db/local-runner.ts';
 import { runDirectly } from './direct-commands.ts';
 import { EmbeddedHost } from './embedded-host.ts';
 import { serverClosed, skeinError } from './errors.ts';
+import { addExitHook } from './exit-hooks.ts';
 import { Door } from './join/door.ts';
 import type { Place } from './join/door-path.ts';
 import { openDirectory, placeOf } from './join/open-directory.ts';
@@ -112,6 +113,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
     door?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
+    if (options.dir !== undefined) host.atExit(addExitHook(() => leaveDirectory(host, acceptor, door)));
     if (follows) server.clock.followFakeTimers(host.closed);
     return server;
   } catch (error) {
@@ -120,6 +122,16 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     await host.closed;
     throw error;
   }
+}
+
+/**
+ * Stops the server and removes its sockets when the program exits, which may be in the middle of a transaction. The
+ * locks of the data stay if a thread may still write, because another process could take them at once.
+ */
+function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, door: Door | null): void {
+  host.hasEnded = true;
+  if (!acceptor.snapshots.running && acceptor.shutdown.stopJournalAtExit()) claimsOf(host).releaseAll();
+  door?.removeSockets();
 }
 
 /**

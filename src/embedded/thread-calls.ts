@@ -3,6 +3,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { errorToSend, type SentError } from './errors.ts';
+import { type ExitRequest, exitThread } from './exit-hooks.ts';
 import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions } from './program-api.ts';
@@ -22,7 +23,8 @@ export type ToThread =
   | { kind: 'call'; number: number; call: Call }
   | { kind: 'connect'; port: MessagePort }
   | { kind: 'share' }
-  | { kind: 'clock-changed' };
+  | { kind: 'clock-changed' }
+  | ExitRequest;
 
 /** What the thread gets at its start. */
 export interface ThreadData {
@@ -71,6 +73,7 @@ export async function serveProgram(port: MessagePort, { options, place, wantsLog
   void failure.then((error) => closing.then(() => end(error)));
   port.on('message', (message: ToThread) => {
     if (message.kind === 'connect') return server.servePort(message.port);
+    if (message.kind === 'exit') return exitThread(message);
     if (message.kind === 'share') return threads.watch();
     if (message.kind === 'clock-changed') return server.clockEffects.onChange();
     const { number, call } = message;

@@ -14,6 +14,7 @@ import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { noPortError, receivedError, serverClosed, skeinError } from './errors.ts';
+import { forwardExit } from './exit-hooks.ts';
 import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
@@ -44,6 +45,7 @@ export async function startThread(
   });
   const server = new ThreadServer(thread, log ?? (() => {}), time);
   await Promise.race([server.started, server.closed]);
+  if (options.dir !== undefined) forwardExit(thread);
   if (follows) server.clock.followFakeTimers(server.closed);
   return server;
 }

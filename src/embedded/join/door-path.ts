@@ -14,6 +14,7 @@ import { crc32 } from 'node:zlib';
 import { type FileLock, fileIdentity, hasCode, lockFile, socketAddress } from '../../env/file-lock.ts';
 import { changeRights, removeQuietly, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
+import { addExitHook } from '../exit-hooks.ts';
 
 const IS_WINDOWS = process.platform === 'win32';
 const [GROUP_WRITES, ALL_WRITE, STICKY] = [0o020, 0o002, 0o1000];
@@ -29,7 +30,16 @@ export interface Place {
  * `skein` and the tools take, too. Only the library takes this one, so its holder always has a door, or soon will.
  */
 export function lockOwnership({ dir, name }: Place): FileLock | null {
-  return lockFile(dir, `${name}.owner`);
+  const lock = lockFile(dir, `${name}.owner`);
+  if (lock === null) return null;
+  const removeHook = addExitHook(() => lock.release());
+  return {
+    isLost: () => lock.isLost(),
+    release() {
+      removeHook();
+      lock.release();
+    },
+  };
 }
 
 /** Returns the file that a joiner creates to prove that it may write the directory. */
@@ -112,10 +122,14 @@ export class DoorPath {
     this.identity = fileIdentity(this.path);
   }
 
+  /** True if the door is still that of `listen`. */
+  get isOwn(): boolean {
+    return this.identity !== '' && fs.existsSync(this.path) && fileIdentity(this.path) === this.identity;
+  }
+
   /** Removes the door if it is still that of `listen`. */
   close(): void {
-    const isOwn = this.identity !== '' && fs.existsSync(this.path) && fileIdentity(this.path) === this.identity;
-    if (isOwn) removeQuietly(systemFiles, this.path);
+    if (this.isOwn) removeQuietly(systemFiles, this.path);
     if (this.temporary !== '') fs.rmSync(this.temporary, { recursive: true, force: true });
     if (this.fd >= 0) fs.closeSync(this.fd);
   }

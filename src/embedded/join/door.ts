@@ -63,6 +63,7 @@ export class Door {
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
   private served: Served | null = null;
   private gateway: Gateway | null = null;
+  private path: DoorPath | null = null;
   private secret = '';
 
   constructor(place: Place, loaded: LoadedSettings, host: EmbeddedHost) {
@@ -75,7 +76,7 @@ export class Door {
   async open(): Promise<void> {
     // A killed owner may have left it, and this one may never start a gateway that would replace it.
     removeDoor(gatewayPlace(this.place));
-    const path = new DoorPath(this.place);
+    const path = (this.path = new DoorPath(this.place));
     const listener = net.createServer({ allowHalfOpen: true }, (socket) => this.host.watch(this.receive(socket)));
     this.host.atExit(() => {
       listener.close();
@@ -86,6 +87,11 @@ export class Door {
     await path.listen(listener);
     // An error now is a failed accept. The joiner sees it, too, and connects again.
     listener.on('error', () => {}).unref();
+  }
+
+  /** Removes the sockets of the door and the gateway at the exit of the program. Open connections end with it. */
+  removeSockets(): void {
+    if (this.path?.isOwn === true) for (const place of [gatewayPlace(this.place), this.place]) removeDoor(place);
   }
 
   /** Lets the joiners in. */

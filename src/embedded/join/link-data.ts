@@ -2,6 +2,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { SlotMemory } from '../attach/link-memory.ts';
 import { type CodedError, type SentError, skeinError } from '../errors.ts';
+import type { ExitRequest } from '../exit-hooks.ts';
 import type { Entrance, Welcome } from './door-messages.ts';
 import type { Place } from './door-path.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
@@ -25,7 +26,9 @@ export interface LinkData {
   readonly timeoutMs: number;
 }
 
-/** `port` is the port that forwards, or 0. The only message in the other direction asks the thread to close. */
+export type ToLink = 'close' | ExitRequest;
+
+/** `port` is the port that forwards, or 0. */
 export type FromLink =
   | { kind: 'joined'; entrance: Entrance; welcome: Welcome; port: number }
   | { kind: 'log'; line: string }

@@ -21,6 +21,7 @@ import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
 import { endMessage, isControlMessage } from '../attach/transaction-messages.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
+import { exitThread } from '../exit-hooks.ts';
 import { relayChannel } from './channel-socket.ts';
 import {
   type Entrance,
@@ -32,7 +33,7 @@ import {
   type Welcome,
 } from './door-messages.ts';
 import { DoorPath, gatewayPlace, lockOwnership, proofPath } from './door-path.ts';
-import { type FromLink, type LinkData, Pulse, TICK_MS } from './link-data.ts';
+import { type FromLink, type LinkData, Pulse, TICK_MS, type ToLink } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 /** The pause between two attempts to join, and how many of them there are for each attempt at the lock. */
@@ -81,7 +82,7 @@ export class LinkThread {
   /** Never rejects: the message `ended` has the cause. */
   async run(): Promise<void> {
     const { program, data } = this;
-    program.on('message', () => this.end(null));
+    program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread(message)));
     // The program probes the port with messages, which must not pile up.
     data.lifeline.on('message', () => {});
     new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll());

@@ -23,6 +23,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import { workUnderWay } from '../persistence/data-set-lock.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
@@ -34,6 +35,8 @@ import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
 const JOURNAL_STOP_MS = 60_000;
+/** A program that exits waits this long for the last sync of its embedded server. */
+const JOURNAL_STOP_AT_EXIT_MS = 2000;
 /**
  * The terminal sends Ctrl-C to the server and to `npm start`, which passes it on: a second signal so soon after the
  * first is ignored.
@@ -278,6 +281,21 @@ export class Shutdown {
     const endMs = host.clock.uptimeMs() + JOURNAL_STOP_MS;
     while (!control.stopped() && host.clock.uptimeMs() < endMs) await pause(1);
     return control.stopped() && control.state === 0;
+  }
+
+  /**
+   * Works like `stopJournal` for an embedded server whose program exits, so that the event loop never runs again.
+   * Returns false if another thread may still write to the data set.
+   */
+  stopJournalAtExit(): boolean {
+    const { control } = this;
+    const { host, access, hasJournalThread } = this.deps;
+    if (this.isLoading || workUnderWay(access.process) !== 0) return false;
+    if (control.stopped() || !hasJournalThread()) return true;
+    control.stop();
+    const endMs = host.clock.uptimeMs() + JOURNAL_STOP_AT_EXIT_MS;
+    while (!control.stopped() && host.clock.uptimeMs() < endMs) control.nap();
+    return control.stopped();
   }
 
   /**
