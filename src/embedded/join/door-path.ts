@@ -14,6 +14,7 @@ import { crc32 } from 'node:zlib';
 import { type FileLock, fileIdentity, hasCode, lockFile, socketAddress } from '../../env/file-lock.ts';
 import { changeRights, removeQuietly, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
+import { addExitHook } from '../exit-hooks.ts';
 
 const IS_WINDOWS = process.platform === 'win32';
 const [GROUP_WRITES, ALL_WRITE, STICKY] = [0o020, 0o002, 0o1000];
@@ -29,12 +30,35 @@ export interface Place {
  * `skein` and the tools take, too. Only the library takes this one, so its holder always has a door, or soon will.
  */
 export function lockOwnership({ dir, name }: Place): FileLock | null {
-  return lockFile(dir, `${name}.owner`);
+  const lock = lockFile(dir, `${name}.owner`);
+  if (lock === null) return null;
+  const removeHook = addExitHook(() => lock.release());
+  return {
+    isLost: () => lock.isLost(),
+    release() {
+      removeHook();
+      lock.release();
+    },
+  };
 }
 
 /** Returns the file that a joiner creates to prove that it may write the directory. */
 export function proofPath({ dir }: Place, nonce: string): string {
   return join(dir, `.skein-${Buffer.from(nonce, 'hex').toString('hex')}.proof`);
+}
+
+/** Returns the place whose door is the socket of the gateway (gateway-thread.ts). */
+export function gatewayPlace({ dir, name }: Place): Place {
+  return { dir, name: `${name}.gateway` };
+}
+
+/** Removes the door of a place, whoever has put it there. The lock of `lockOwnership` must be held. */
+export function removeDoor({ dir, name }: Place): void {
+  removeQuietly(systemFiles, join(dir, doorFile(name)));
+}
+
+function doorFile(name: string): string {
+  return `.skein-${crc32(name).toString(16)}.door`;
 }
 
 export interface FoundDoor {
@@ -57,7 +81,7 @@ export class DoorPath {
 
   constructor({ dir, name }: Place) {
     this.dir = dir;
-    this.file = `.skein-${crc32(name).toString(16)}.door`;
+    this.file = doorFile(name);
     this.path = join(dir, this.file);
     this.fd = IS_WINDOWS ? -1 : fs.openSync(dir, 'r');
   }
@@ -98,10 +122,14 @@ export class DoorPath {
     this.identity = fileIdentity(this.path);
   }
 
+  /** True if the door is still that of `listen`. */
+  get isOwn(): boolean {
+    return this.identity !== '' && fs.existsSync(this.path) && fileIdentity(this.path) === this.identity;
+  }
+
   /** Removes the door if it is still that of `listen`. */
   close(): void {
-    const isOwn = this.identity !== '' && fs.existsSync(this.path) && fileIdentity(this.path) === this.identity;
-    if (isOwn) removeQuietly(systemFiles, this.path);
+    if (this.isOwn) removeQuietly(systemFiles, this.path);
     if (this.temporary !== '') fs.rmSync(this.temporary, { recursive: true, force: true });
     if (this.fd >= 0) fs.closeSync(this.fd);
   }

@@ -28,7 +28,7 @@ import {
   type ToOwner,
   type Welcome,
 } from './door-messages.ts';
-import { DoorPath, type Place, proofPath } from './door-path.ts';
+import { DoorPath, gatewayPlace, type Place, proofPath, removeDoor } from './door-path.ts';
 import { Gateway } from './gateway.ts';
 import { SharedSettings } from './shared-settings.ts';
 
@@ -63,6 +63,7 @@ export class Door {
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
   private served: Served | null = null;
   private gateway: Gateway | null = null;
+  private path: DoorPath | null = null;
   private secret = '';
 
   constructor(place: Place, loaded: LoadedSettings, host: EmbeddedHost) {
@@ -73,7 +74,9 @@ export class Door {
 
   /** Begins to listen. The lock of `lockOwnership` must be held. Rejects with system errors. */
   async open(): Promise<void> {
-    const path = new DoorPath(this.place);
+    // A killed owner may have left it, and this one may never start a gateway that would replace it.
+    removeDoor(gatewayPlace(this.place));
+    const path = (this.path = new DoorPath(this.place));
     const listener = net.createServer({ allowHalfOpen: true }, (socket) => this.host.watch(this.receive(socket)));
     this.host.atExit(() => {
       listener.close();
@@ -84,6 +87,11 @@ export class Door {
     await path.listen(listener);
     // An error now is a failed accept. The joiner sees it, too, and connects again.
     listener.on('error', () => {}).unref();
+  }
+
+  /** Removes the sockets of the door and the gateway at the exit of the program. Open connections end with it. */
+  removeSockets(): void {
+    if (this.path?.isOwn === true) for (const place of [gatewayPlace(this.place), this.place]) removeDoor(place);
   }
 
   /** Lets the joiners in. */

@@ -172,7 +172,8 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     // @ts-expect-error
     expect(() => db.transaction((tx) => tx.incr('a'), { timeOut: 5 })).toThrow(INVALID_ARGUMENT);
     // @ts-expect-error
-    expect(() => transact((tx) => tx.scriptFlush())).toThrow('cannot be rolled back');
+    expect(() => transact((tx) => tx.scriptFlush())).toThrow('SCRIPT FLUSH is not allowed in a transaction');
+    expect(() => transact((tx) => void tx.call('CONFIG', 'GET', 'hz'))).toThrow('CONFIG GET is not allowed in a');
     const swallowing = (): void =>
       expect(() => db.transaction((tx) => tx.incr('a') + tx.llen('a'))).toThrow('WRONGTYPE');
     expect(() => transact(swallowing)).toThrow(ABORTED);
@@ -240,6 +241,21 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(db.call('INFO', 'keyspace')).toContain('keys=1,expires=0,');
   });
 
+  test('queued calls with a signal reuse a connection, and a late abort harms no other call', async () => {
+    const { db } = await start();
+    const connections = (): number => Number(/total_connections_received:(\d+)/.exec(String(db.call('INFO')))![1]);
+    const before = connections();
+    const early = new AbortController();
+    const pending = Array.from({ length: 50 }, () => db.async.withSignal(early.signal).incr('n'));
+    const popped = db.async.blpop('jobs', 0);
+    expect(db.get('n')).toBe('50');
+    early.abort();
+    db.rpush('jobs', 'job');
+    await Promise.allSettled(pending);
+    expect(await popped).toEqual({ key: 'jobs', element: 'job' });
+    expect(connections() - before).toBeLessThan(5);
+  });
+
   // An attached thread does not close the server.
   if (role === 'an attached thread') return;
 
@@ -252,4 +268,29 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     await closing;
     expect([(await Promise.all(pending)).at(-1), await blocked]).toEqual([1000, 'SKEIN_SERVER_CLOSED']);
   });
+
+  test('close() lets the function of db.async.watch() finish', async () => {
+    const { server, db } = await start();
+    const watching = db.async.watch('n', async (multi) => multi.set('n', Number(await db.async.get('n')) + 1).exec());
+    const closing = server.close();
+    await expect(db.async.watch('n', () => 0)).rejects.toEqual(withCode('SKEIN_SERVER_CLOSED'));
+    expect(await watching).toEqual(['OK']);
+    await closing;
+  });
+});
+
+test('in a transaction, another db of the same server and thread throws at once', async () => {
+  const { server, db: attached } = await ROLES['an attached thread']({});
+  for (const [db, other] of [
+    [server.db, attached],
+    [attached, server.db],
+  ]) {
+    const [refused] = db.transaction(() => {
+      for (const call of [() => other.incr('n'), () => other.get('n'), () => other.transaction(() => 0)])
+        expect(call).toThrow(INVALID_STATE);
+      return [other.async.incr('n')];
+    });
+    await expect(refused).rejects.toEqual(INVALID_STATE);
+    expect(other.get('n')).toBe(null);
+  }
 });
