@@ -221,21 +221,33 @@ export class Scripts implements ScriptHost {
 
   private collect(called: Called, args: Args): void {
     const { atomicBatch, undeclared } = this;
+    const { shards } = this.executor.ctx;
     atomicBatch.beginCollecting();
-    if (undeclared.size > 0 && undeclared.has(called.name)) {
-      for (let shard = 0; shard < this.executor.ctx.spaces.length; shard++) atomicBatch.collectShard(shard);
-      return;
-    }
-    // A script without declared keys begins without a latch: many such scripts use no key.
-    // The scripts of a queue declare a dozen keys, of which the first few may have all shards.
-    let shardsLeft = this.executor.ctx.spaces.length;
-    for (let i = 0; i < called.keys && shardsLeft > 0; i++) {
+    const needsAll = (undeclared.size > 0 && undeclared.has(called.name)) || this.collectDeclared(called, args);
+    if (needsAll) for (let shard = 0; shard < shards; shard++) atomicBatch.collectShard(shard);
+  }
+
+  /**
+   * Collects the shards of the declared keys. A script without keys begins without a latch, because many such scripts
+   * use no key. Returns true if the script should take all latches instead, which saves its undo log.
+   *
+   * Two scripts with k of n shards each are disjoint with a probability of about e^(-k²/n). From k² = 2n on that is
+   * below 14 %, so such scripts hardly ever run in parallel. The scripts of a job queue declare a dozen keys.
+   */
+  private collectDeclared({ keys, mayWrite }: Called, args: Args): boolean {
+    const { atomicBatch } = this;
+    const { shards } = this.executor.ctx;
+    let collected = 0;
+    let isWide = false;
+    for (let i = 0; i < keys && collected < shards && !isWide; i++) {
       const shard = this.recentKeys.locate(args, FIRST_KEY + i);
       if (shard < 0 || atomicBatch.holds(shard)) continue;
       atomicBatch.collectShard(shard);
-      shardsLeft--;
+      collected++;
+      isWide = mayWrite && collected * collected >= 2 * shards;
     }
     args.located = 0;
+    return isWide;
   }
 
   // ---- look-up
