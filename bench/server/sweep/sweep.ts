@@ -2,7 +2,7 @@
  * Measures the server's CPU time for every data command, in pipelines and with the journal on. Each server runs all
  * loads, as the server of an application runs many kinds of commands.
  *
- *   npm run bench -- sweep [--subset overview,hashes] [--only <pattern>] [--rounds 3] [--seconds 0.2] [--keys 1000]
+ *   npm run bench -- sweep [--subset overview,hashes] [--only <pattern>] [--rounds 3] [--seconds 0.12] [--keys 1000]
  *     [--shards 2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
  *
  * `--only` is a regular expression for the templates of sweep-loads.ts, which also names the subsets. `--seconds` is
@@ -32,7 +32,7 @@ const { values } = parseArgs({
     subset: { type: 'string', default: Object.keys(SUBSETS).join(',') },
     only: { type: 'string', default: '' },
     rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '0.2' },
+    seconds: { type: 'string', default: '0.12' },
     keys: { type: 'string', default: '1000' },
   },
 });
