@@ -43,7 +43,7 @@ export const OWN_SETTINGS = [
     0,
     0,
     256,
-    'Parts into which the keys are divided. Fixed when the data set is created. 0 = one per CPU.',
+    'Parts into which the keys are divided. Fixed when the data set is created. 0 = one per CPU, at most 16.',
     { atStart: true, implemented: true },
   ),
   text(

@@ -4,7 +4,7 @@
  * Sizes take a unit: '64mb'. A setting that a file can have several times takes an array.
  */
 export interface ServerSettings {
-  /** Parts into which the keys are divided. Fixed when the data set is created. 0 = one per CPU. Default: 1. */
+  /** Parts into which the keys are divided. Fixed when the data set is created. 0 = one per CPU, at most 16. Default: 1. */
   shards?: number;
   /** The version that INFO, HELLO and scripts report, for clients that choose their features by it. It changes nothing else. Default: 7.4.0. */
   'redis-version'?: string;

@@ -4,7 +4,6 @@
  */
 
 import { unlinkSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { settingsConflict } from '../../config/settings-config.ts';
@@ -53,6 +52,7 @@ import { handleMessage } from '../threads/message-handlers.ts';
 import { maxClients, openFileLimit } from '../threads/open-files.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
+import { wantedShards } from '../threads/shard-count.ts';
 import { Supervisor, type WorkerLink } from '../threads/supervisor.ts';
 import type { Identity } from '../threads/thread-messages.ts';
 import { loadUsers } from '../threads/user-settings.ts';
@@ -144,7 +144,7 @@ export class Acceptor {
     const wanted = settings.number('shards');
     // A default, such as the library's single shard, applies only to a new data set.
     const insists = wanted !== 0 && loaded.mentioned.has('shards');
-    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wanted || availableParallelism(), insists));
+    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wantedShards(wanted), insists));
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
     if (policyError !== null) startup.fatal(policyError);
     this.firstWorkers = workerLinks;
