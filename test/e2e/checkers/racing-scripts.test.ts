@@ -74,3 +74,18 @@ describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`
     client.close();
   });
 });
+
+test('a script takes all latches only if it may write and declares keys of many shards', async () => {
+  const server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 1, shards: 16 } });
+  const client = await server.connect();
+  /** The time of a script is charged to the shards that it has latched. */
+  const busyShardsAfter = async (name: string, keys: number): Promise<number> => {
+    const names = Array.from({ length: keys }, (_, n) => `key:${n}`);
+    await client.must(name, 'for i = 1, 1e6 do end', keys, ...names);
+    return String(await client.must('INFO', 'shards')).match(/busy_usec=[1-9]/g)!.length;
+  };
+  expect(await busyShardsAfter('EVAL', 3)).toBeLessThanOrEqual(3);
+  expect(await busyShardsAfter('EVAL_RO', 12)).toBeLessThanOrEqual(12);
+  expect(await busyShardsAfter('EVAL', 12)).toBe(16);
+  await server.remove();
+});
