@@ -35,6 +35,8 @@ interface QueuedRequest<Connection> {
   readonly leased: Lease<Connection> | null;
   resolve(value: unknown): void;
   reject(error: unknown): void;
+  /** Stops listening to `signal`. Once the request has started, only its connection knows whether it has run. */
+  detach(): void;
 }
 
 /** Opens its connections on first use, and replaces closed ones. The caller of `lease` must close what it gets. */
@@ -89,11 +91,12 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     signal?.throwIfAborted();
     if (this.queue.isEmpty() && this.mayStart(request, signal, leased)) return this.start(request, signal, leased);
     const { promise, resolve, reject } = Promise.withResolvers();
-    this.queue.push({ request: request.copy(), signal, leased, resolve, reject });
+    const abort = (): void => reject(signal!.reason);
+    const detach = (): void => signal?.removeEventListener('abort', abort);
+    this.queue.push({ request: request.copy(), signal, leased, resolve, reject, detach });
     if (signal === undefined) return promise;
-    const abort = (): void => reject(signal.reason);
     signal.addEventListener('abort', abort);
-    return promise.finally(() => signal.removeEventListener('abort', abort));
+    return promise.finally(detach);
   }
 
   private mayStart(request: Request, signal: AbortSignal | undefined, leased: Lease<Connection> | null): boolean {
@@ -155,7 +158,7 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     for (let next = this.queue.peekFront(); next !== undefined; next = this.queue.peekFront()) {
       const { request, signal, leased, resolve, reject } = next;
       if (!this.mayStart(request, signal, leased)) break;
-      this.queue.shift();
+      this.queue.shift()!.detach();
       if (signal?.aborted !== true) this.start(request, signal, leased).then(resolve, reject);
     }
     this.isStarting = false;

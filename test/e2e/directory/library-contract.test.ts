@@ -251,7 +251,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     expect(db.get('n')).toBe('50');
     early.abort();
     db.rpush('jobs', 'job');
-    await Promise.allSettled(pending);
+    expect(await Promise.all(pending)).toEqual(pending.map((_, i) => i + 1));
     expect(await popped).toEqual({ key: 'jobs', element: 'job' });
     expect(connections() - before).toBeLessThan(5);
   });
