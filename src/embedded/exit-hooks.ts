@@ -9,7 +9,6 @@ import type { Worker } from 'node:worker_threads';
 /** The message that asks a thread to call `exitThread`. */
 export interface ExitRequest {
   readonly kind: 'exit';
-  readonly done: Int32Array;
 }
 
 /** A thread that is busy for longer, as with a script or a load, is not waited for. Its sockets stay. */
@@ -29,21 +28,34 @@ export function addExitHook(hook: () => void): () => void {
   };
 }
 
-/** Lets `thread` run its hooks when this thread exits. Node.js would terminate it without an 'exit' event. */
-export function forwardExit(thread: Worker): void {
+/** Returns the flag that a new thread passes to `reportExit`, and its parent to `forwardExit`. */
+export function createExitFlag(): Int32Array {
+  return new Int32Array(new SharedArrayBuffer(4));
+}
+
+/**
+ * Lets `thread` run its hooks when this thread exits. Node.js would terminate it without an 'exit' event. The flag also
+ * tells of a thread that has ended since this thread's event loop last ran.
+ */
+export function forwardExit(thread: Worker, exitFlag: Int32Array): void {
   const remove = addExitHook(() => {
-    const done = new Int32Array(new SharedArrayBuffer(4));
-    thread.postMessage({ kind: 'exit', done } satisfies ExitRequest);
-    Atomics.wait(done, 0, 0, MAX_THREAD_WAIT_MS);
+    thread.postMessage({ kind: 'exit' } satisfies ExitRequest);
+    Atomics.wait(exitFlag, 0, 0, MAX_THREAD_WAIT_MS);
   });
   thread.once('exit', remove);
 }
 
+/** Raises the flag at the end of this worker thread. Call it before adding other hooks, so that it runs last. */
+export function reportExit(exitFlag: Int32Array): void {
+  addExitHook(() => {
+    Atomics.store(exitFlag, 0, 1);
+    Atomics.notify(exitFlag, 0);
+  });
+}
+
 /** Answers `forwardExit`: runs the hooks of this worker thread, and ends it. */
-export function exitThread({ done }: ExitRequest): never {
+export function exitThread(): never {
   runHooks();
-  Atomics.store(done, 0, 1);
-  Atomics.notify(done, 0);
   process.exit();
 }
 

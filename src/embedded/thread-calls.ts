@@ -3,7 +3,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { ProgramAdmission } from './attach/link-memory.ts';
 import { type EmbeddedServer, startInThisThread } from './embedded-server.ts';
 import { errorToSend, type SentError } from './errors.ts';
-import { type ExitRequest, exitThread } from './exit-hooks.ts';
+import { type ExitRequest, exitThread, reportExit } from './exit-hooks.ts';
 import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions } from './program-api.ts';
@@ -28,6 +28,7 @@ export type ToThread =
 
 /** What the thread gets at its start. */
 export interface ThreadData {
+  readonly exitFlag: Int32Array;
   options: ServerOptions;
   /** See OwnOptions. */
   place: Place | undefined;
@@ -46,7 +47,9 @@ export type FromThread =
   | { kind: 'log'; line: string };
 
 /** Runs a server in this thread. The thread ends with it. */
-export async function serveProgram(port: MessagePort, { options, place, wantsLog, clock }: ThreadData): Promise<void> {
+export async function serveProgram(port: MessagePort, data: ThreadData): Promise<void> {
+  const { options, place, wantsLog, clock } = data;
+  reportExit(data.exitFlag);
   const send = (message: FromThread): void => port.postMessage(message);
   const log = wantsLog ? (line: string) => send({ kind: 'log', line }) : undefined;
   const end = (error: unknown): void => {
@@ -73,7 +76,7 @@ export async function serveProgram(port: MessagePort, { options, place, wantsLog
   void failure.then((error) => closing.then(() => end(error)));
   port.on('message', (message: ToThread) => {
     if (message.kind === 'connect') return server.servePort(message.port);
-    if (message.kind === 'exit') return exitThread(message);
+    if (message.kind === 'exit') return exitThread();
     if (message.kind === 'share') return threads.watch();
     if (message.kind === 'clock-changed') return server.clockEffects.onChange();
     const { number, call } = message;

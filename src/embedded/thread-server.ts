@@ -14,7 +14,7 @@ import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
 import { noPortError, receivedError, serverClosed, skeinError } from './errors.ts';
-import { forwardExit } from './exit-hooks.ts';
+import { createExitFlag, forwardExit } from './exit-hooks.ts';
 import type { Place } from './join/door-path.ts';
 import { type KeptBytes, KeptKeys } from './kept-keys.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
@@ -37,15 +37,16 @@ export async function startThread(
 ): Promise<SkeinServer> {
   const follows = followsFakeTimers(clock);
   const time = new SharedClock();
+  const exitFlag = createExitFlag();
   const thread = newThread('embedded', {
     name: 'skein',
-    workerData: { options, place, wantsLog: log !== undefined, clock: time.memory } satisfies ThreadData,
+    workerData: { options, place, wantsLog: log !== undefined, clock: time.memory, exitFlag } satisfies ThreadData,
     trackUnmanagedFds: false,
     resourceLimits: { stackSizeMb: STACK_MB },
   });
   const server = new ThreadServer(thread, log ?? (() => {}), time);
   await Promise.race([server.started, server.closed]);
-  if (options.dir !== undefined) forwardExit(thread);
+  if (options.dir !== undefined) forwardExit(thread, exitFlag);
   if (follows) server.clock.followFakeTimers(server.closed);
   return server;
 }

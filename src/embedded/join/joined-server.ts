@@ -8,7 +8,7 @@ import { AsyncCalls } from '../db/async-calls.ts';
 import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
 import { receivedError, serverClosed, skeinError } from '../errors.ts';
-import { forwardExit } from '../exit-hooks.ts';
+import { createExitFlag, forwardExit } from '../exit-hooks.ts';
 import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
 import { urlOf } from '../server-address.ts';
 import { STACK_MB } from '../thread-server.ts';
@@ -97,6 +97,7 @@ class JoinedServer implements SkeinServer {
       thread,
       lifeline,
       pulse: pulse.memory,
+      exitFlag: createExitFlag(),
     };
     this.thread = newThread('link', {
       name: 'skein link',
@@ -105,7 +106,7 @@ class JoinedServer implements SkeinServer {
       trackUnmanagedFds: false,
       resourceLimits: { stackSizeMb: STACK_MB },
     });
-    forwardExit(this.thread);
+    forwardExit(this.thread, data.exitFlag);
     this.runner = new JoinedRunner(memory, port1, pulse);
     this.thread.on('message', (message: FromLink) => this.onMessage(message, log));
     this.thread.on('error', (cause) => {

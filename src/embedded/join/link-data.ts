@@ -24,6 +24,7 @@ export interface LinkData {
   /** See Pulse. */
   readonly pulse: SharedArrayBuffer;
   readonly timeoutMs: number;
+  readonly exitFlag: Int32Array;
 }
 
 export type ToLink = 'close' | ExitRequest;

@@ -21,7 +21,7 @@ import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
 import { endMessage, isControlMessage } from '../attach/transaction-messages.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
-import { exitThread } from '../exit-hooks.ts';
+import { exitThread, reportExit } from '../exit-hooks.ts';
 import { relayChannel } from './channel-socket.ts';
 import {
   type Entrance,
@@ -82,7 +82,8 @@ export class LinkThread {
   /** Never rejects: the message `ended` has the cause. */
   async run(): Promise<void> {
     const { program, data } = this;
-    program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread(message)));
+    reportExit(data.exitFlag);
+    program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread()));
     // The program probes the port with messages, which must not pile up.
     data.lifeline.on('message', () => {});
     new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll());
