@@ -125,12 +125,14 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
 }
 
 /**
- * Stops the server and removes its sockets when the program exits, which may be in the middle of a transaction. The
- * locks of the data stay if a thread may still write, because another process could take them at once.
+ * Stops the server and removes its sockets when the program exits, which may be in the middle of a transaction. All of
+ * them stay if a thread may still write, because another process would take over at once. For the same reason the ports
+ * are closed first.
  */
 function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, door: Door | null): void {
   host.hasEnded = true;
-  if (!acceptor.snapshots.running && acceptor.shutdown.stopJournalAtExit()) claimsOf(host).releaseAll();
+  if (acceptor.snapshots.running || !acceptor.shutdown.stopAtExit()) return;
+  claimsOf(host).releaseAll();
   door?.removeSockets();
 }
 

@@ -32,7 +32,8 @@ export interface Place {
 export function lockOwnership({ dir, name }: Place): FileLock | null {
   const lock = lockFile(dir, `${name}.owner`);
   if (lock === null) return null;
-  const removeHook = addExitHook(() => lock.release());
+  // A door that stays means that the data is still locked, so a process that won this lock could not start.
+  const removeHook = addExitHook(() => fs.existsSync(join(dir, doorFile(name))) || lock.release());
   return {
     isLost: () => lock.isLost(),
     release() {

@@ -284,13 +284,14 @@ export class Shutdown {
   }
 
   /**
-   * Works like `stopJournal` for an embedded server whose program exits, so that the event loop never runs again.
+   * Closes the ports and stops the journal of an embedded server whose program exits, without the event loop.
    * Returns false if another thread may still write to the data set.
    */
-  stopJournalAtExit(): boolean {
+  stopAtExit(): boolean {
     const { control } = this;
     const { host, access, hasJournalThread } = this.deps;
     if (this.isLoading || workUnderWay(access.process) !== 0) return false;
+    this.deps.stopListening();
     if (control.stopped() || !hasJournalThread()) return true;
     control.stop();
     const endMs = host.clock.uptimeMs() + JOURNAL_STOP_AT_EXIT_MS;
