@@ -118,8 +118,10 @@ class Supervisor {
     this.living.delete(worker);
     if (when === 'at once') worker.process.kill('SIGKILL');
     else worker.send('die');
-    const [, signal] = await once(worker.process, 'exit');
-    assert.equal(signal, 'SIGKILL');
+    const [code, signal] = await once(worker.process, 'exit');
+    // Windows has no signals, so a process that kills itself has an exit code.
+    if (process.platform === 'win32' && when === 'in a transaction') assert.equal(code, 1);
+    else assert.equal(signal, 'SIGKILL');
   }
 
   private checkReplica(db: Library.Db): void {
@@ -147,5 +149,11 @@ class Supervisor {
   }
 }
 
-if (cluster.isWorker) await transfer();
+/** Ends a failed worker with another exit code than that of a kill on Windows. */
+function fail(error: unknown): never {
+  console.error(error);
+  process.exit(2);
+}
+
+if (cluster.isWorker) await transfer().catch(fail);
 else console.log(JSON.stringify(await new Supervisor().run()));
