@@ -46,6 +46,9 @@ function own<E extends Error>(error: E): E {
   return error;
 }
 
+/** Matches the frames of Node.js that precede the awaiting callers if a microtask runs between timers or immediates. */
+const SCHEDULER_FRAMES = /(?:\n {4}at [^\n(]*\(node:internal\/[^\n]*)+(?=\n {4}at async )/;
+
 /**
  * Returns an error of the package as a copy whose stack begins at the caller of `method`, which must be running. After
  * an `await` these are the functions that await it. It is a copy because one error may end several calls. Anything else
@@ -56,6 +59,8 @@ export function atCaller(error: unknown, method: CallableFunction): unknown {
   const { stack: _, ...properties } = Object.getOwnPropertyDescriptors(error as Error);
   const copy = Object.defineProperties(new ((error as Error).constructor as ErrorConstructor)(), properties as never);
   Error.captureStackTrace(copy, method);
+  // A program's `Error.prepareStackTrace` may return any value.
+  if (typeof copy.stack === 'string') copy.stack = copy.stack.replace(SCHEDULER_FRAMES, '');
   return own(copy);
 }
 

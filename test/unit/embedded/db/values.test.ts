@@ -1,10 +1,12 @@
 /** The values that the methods of `server.db` take and return. The compiler checks each call here, too. */
+
 import { inspect } from 'node:util';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
 import type { JsonValue } from '../../../../src/embedded/db/values/value-types.ts';
 import { createServer } from '../../../../src/embedded/embedded-server.ts';
+import { atCaller, skeinError } from '../../../../src/embedded/errors.ts';
 import type { SkeinServer } from '../../../../src/embedded/program-api.ts';
 
 let server: SkeinServer;
@@ -364,6 +366,18 @@ test('the stack of an error begins at the caller', async () => {
       expect.stringContaining('values.test.ts'),
     ]);
   }
+});
+
+test('the stack begins at the awaiting caller also if Node.js resumes the call between two immediates', async () => {
+  async function method(): Promise<void> {
+    await new Promise((resolve) => {
+      setImmediate(resolve);
+      setImmediate(() => {});
+    });
+    throw atCaller(skeinError('SKEIN_INVALID_STATE', 'expected'), method);
+  }
+  const { stack } = await (async () => void (await method()))().catch((error) => error);
+  expect(stack.split('\n')[1]).toContain('values.test.ts');
 });
 
 test("an error of the program's own code is thrown as it is", async () => {
