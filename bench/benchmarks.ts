@@ -35,6 +35,10 @@ const WRITING: NamedRuns = {
     'the build of a graph, recall against queries a second, and memory, beside Redis 8.8',
     'node bench/features/vector-sets.ts',
   ],
+  'vector-restart': [
+    'the restart of a million vectors, in a vector set and in an index, beside Redis 8.8',
+    'node bench/features/vector-restart.ts',
+  ],
 };
 
 const ALL = Object.values(WRITING).map(([, command]) => command);

@@ -1,7 +1,7 @@
 /**
  * Vector sets beside Redis 8.8, with the default quantization and M: the build of the graph and GET meanwhile, recall
- * against queries a second, memory, recall after half of the vectors were replaced, and the answers straight after a
- * restart. A size is vectors x dimensions; the two usual ones take about 45 minutes. Valkey has no vector sets.
+ * against queries a second, memory, and recall after half of the vectors were replaced.
+ * A size is vectors x dimensions; the two usual ones take about 45 minutes. Valkey has no vector sets.
  *
  *   npm run bench -- vector-sets [--queries 500] [--rounds 5] [20000x768 …]
  *
@@ -11,18 +11,18 @@ import { parseArgs } from 'node:util';
 import { inTurns, median, mediansOf } from '../../src/tools/tune/rounds.ts';
 import type { Command, RespClient } from '../../test/support/resp-client.ts';
 import type { ServerCommand } from '../../test/support/server-command.ts';
-import { ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';
+import { ServerGroup } from '../../test/support/server-process.ts';
 import { pauseFor, waitUntil } from '../../test/support/wait-until.ts';
 import { peers } from '../support/peers.ts';
 import { conditions, fillGuide } from '../support/result-page.ts';
 import { bundledSkein, print, tableHead, tableLine } from '../support/run-options.ts';
+import { makeVectors } from './embeddings.ts';
 
 const { values, positionals } = parseArgs({
   options: { queries: { type: 'string', default: '500' }, rounds: { type: 'string', default: '5' } },
   allowPositionals: true,
 });
 const SIZES = positionals.length > 0 ? positionals : ['100000x768', '1000000x128'];
-const TOPICS = 200;
 /** With CAS and several writers Redis builds on all cores, too. Short pipelines keep this process free for the GETs. */
 const WRITERS = 4;
 const BATCH = 8;
@@ -33,28 +33,7 @@ const EFFORTS = [16, 24, 32, 48, 64, 100, 200, 400];
 /** Both servers have this EF by default. */
 const USUAL_EFFORT = 100;
 const TURN_MS = { warm: 1500, alone: 300, together: 600 } as const;
-const QUERIES_AFTER_RESTART = 50;
 const HOUR_MS = 3_600_000;
-
-let state = 1;
-function random(): number {
-  state = (Math.imul(state, 1664525) + 1013904223) | 0;
-  return state / 2 ** 31;
-}
-
-/**
- * Returns a function that gives the blob of vector i. Each is a mixture of two topics with noise, as embeddings are.
- */
-function makeVectors(count: number, dimensions: number): (i: number) => Buffer {
-  const topics = Array.from({ length: TOPICS }, () => Float32Array.from({ length: dimensions }, random));
-  const all = new Float32Array(count * dimensions);
-  for (let at = 0; at < all.length; ) {
-    const [a, b] = [0, 1].map(() => topics[Math.floor(((random() + 1) / 2) * TOPICS)]);
-    const share = Math.abs(random());
-    for (let i = 0; i < dimensions; i++) all[at++] = a[i] + share * b[i] + random() / 2;
-  }
-  return (i) => Buffer.from(all.buffer, i * dimensions * 4, dimensions * 4);
-}
 
 const percentile = (times: number[], share: number): number =>
   times.sort((a, b) => a - b)[Math.floor((times.length - 1) * share)];
@@ -79,8 +58,6 @@ class Contender {
   recalls: number[] = [];
   speeds: { ms: number; perSecond: number }[] = [];
   replacedRecall = 0;
-  restarted = { recall: 0, ms: 0 };
-  private server!: ServerProcess;
   private clients: RespClient[] = [];
   private readonly queries: Buffer[];
   private truth: string[][] = [];
@@ -91,14 +68,10 @@ class Contender {
   }
 
   async start(command: ServerCommand): Promise<void> {
-    await this.use(await servers.start({ command, hasDefaults: true, options: { save: '', appendonly: 'no' } }));
+    const server = await servers.start({ command, hasDefaults: true, options: { save: '', appendonly: 'no' } });
+    this.clients = await Promise.all(Array.from({ length: READERS }, () => server.connect()));
     await this.clients[0].must('SET', '{v}other', 'x');
     this.bytes = -(await this.usedBytes());
-  }
-
-  private async use(server: ServerProcess): Promise<void> {
-    this.server = server;
-    this.clients = await Promise.all(Array.from({ length: READERS }, () => server.connect()));
   }
 
   private async usedBytes(): Promise<number> {
@@ -184,21 +157,6 @@ class Contender {
     this.truth = await this.answers('TRUTH');
     this.replacedRecall = recallOf(await this.answers(USUAL_EFFORT), this.truth);
   }
-
-  /** Ends the server afterwards, because Skein would go on building. */
-  async restart(): Promise<void> {
-    await this.clients[0].must('SAVE');
-    await this.server.kill();
-    await this.use(servers.add(await this.server.restart({ readyWithinMs: HOUR_MS })));
-    const [found, times]: [string[][], number[]] = [[], []];
-    for (const query of this.queries.slice(0, QUERIES_AFTER_RESTART)) {
-      const sentMs = performance.now();
-      found.push((await this.clients[0].must(...vsim(query, USUAL_EFFORT))) as string[]);
-      times.push(performance.now() - sentMs);
-    }
-    this.restarted = { recall: recallOf(found, this.truth), ms: median(times) };
-    await this.server.kill();
-  }
 }
 
 /** Returns Skein and Redis. */
@@ -214,7 +172,6 @@ async function measure(count: number, dimensions: number): Promise<Contender[]> 
   for (const [i, one] of both.entries())
     one.speeds = EFFORTS.map((_, effort) => mediansOf(turns[i].map((speeds) => speeds[effort])));
   await Promise.all(both.map((one) => one.replaceHalf(count, vectorAt)));
-  for (const one of both) await one.restart();
   await servers.removeAll();
   return both;
 }
@@ -236,8 +193,6 @@ function summaryOf([skein, redis]: Contender[], count: number): string[] {
     ratio('p99 of GET meanwhile, ms', (one) => percentile(one.getMs, 0.99)),
     ratio('bytes per vector', (one) => one.bytes / count, '≤ 1.3'),
     recall('recall that is lost when half are replaced', (one) => one.recalls[usual] - one.replacedRecall, '≤ 0.02'),
-    recall(`recall of the first ${QUERIES_AFTER_RESTART} queries after a restart`, (one) => one.restarted.recall),
-    ratio('ms of such a query', (one) => one.restarted.ms),
   ];
 }
 

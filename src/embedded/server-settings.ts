@@ -346,6 +346,8 @@ export interface ServerSettings {
   'bf-initial-size'?: number;
   /** Default EXPANSION of a new Bloom filter. 0 = NONSCALING. Default: 2. */
   'bf-expansion-factor'?: number;
+  /** Saves the HNSW graphs of vector sets and search indexes in the directory <dbfilename>.hnsw, so that a restart need not build them again. Default: yes. */
+  'save-vector-graphs'?: boolean | 'yes' | 'no';
   /** Milliseconds of work after which a query without TIMEOUT gets an error. 0 = no limit. Default: 30000. */
   'search-timeout'?: number;
   /** The dialect of a query without DIALECT. Default: 1. */

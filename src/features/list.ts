@@ -10,6 +10,7 @@ import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
 import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
+import { VECTORS } from './vectors/vectors-feature.ts';
 
 export const FEATURES = declareFeatures([
   NODES,
@@ -20,6 +21,7 @@ export const FEATURES = declareFeatures([
   CLUSTER_PORTS,
   JSON_DOCUMENTS,
   BLOOM_FILTERS,
+  VECTORS,
   SEARCH,
   VECTOR_SETS,
   HTTP,

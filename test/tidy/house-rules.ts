@@ -50,7 +50,7 @@ const nowhere = () => false;
  * The directories that deal with the outside world. All others get clock, randomness, files and sockets as parameters.
  */
 const EDGES =
-  /^(workers|bench|build|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
+  /^(workers|bench|build|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|vectors\/cache|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
 const edges = (path: string) => EDGES.test(path);
 const BANS: readonly Ban[] = [
   { what: 'the clock belongs to src/env', pattern: /\bDate\.now\b|\bnew Date\(\)/, allowed: edges },

@@ -1,5 +1,6 @@
 /** The feature search: indexes of hashes and JSON documents, with the commands of RediSearch. */
 import type { Feature } from '../../server/main/feature.ts';
+import { isFilling } from './index/shard-indexes.ts';
 import { SEARCH_COMMANDS } from './search-commands.ts';
 import { SEARCH_SETTINGS } from './search-settings.ts';
 import { searchPart } from './search-upkeep.ts';
@@ -54,5 +55,11 @@ export const SEARCH: Feature = {
       },
     },
   ],
+  main: async () => ({
+    createPart({ features }) {
+      features.graphCache?.addOwner({ arenaOf: (ks) => ks.index!.arena, isFilling, knowsEfConstruction: true });
+      return {};
+    },
+  }),
   worker: async (worker) => searchPart(worker),
 };

@@ -4,7 +4,7 @@ import type { Steps } from '../../engine/api/command-steps.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { levelOf, rowOfLink } from '../vectors/graph-layout.ts';
+import { rowOfLink } from '../vectors/graph-layout.ts';
 import type { OpenGraph } from '../vectors/open-graph.ts';
 import { EXACT } from '../vectors/vector-search.ts';
 import { Filter, MAX_FILTER_BYTES } from './filter.ts';
@@ -157,8 +157,8 @@ function replyLinks(
   const row = sets.word(element, ELEMENT.row);
   const own = new Float64Array(shape.dimensions);
   decode(shape, sets.stored(root, element), 0, own);
-  reply.array(levelOf(row) + 1);
-  for (let layer = levelOf(row); layer >= 0; layer--) {
+  reply.array(graph.levelOf(row) + 1);
+  for (let layer = graph.levelOf(row); layer >= 0; layer--) {
     // Two threads can add the same link at once.
     const links = new Set(graph.linksOf(row, layer));
     if (withScores) reply.map(links.size);

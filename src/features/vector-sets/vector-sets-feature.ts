@@ -9,5 +9,12 @@ export const VECTOR_SETS: Feature = {
   module: { name: 'vectorset', version: 1 },
   types: [VECTOR_SET_TYPE],
   commands: VECTOR_SET_COMMANDS,
+  main: async () => ({
+    createPart({ features }) {
+      // A snapshot does not store the EF of VADD, so a loaded set cannot be compared by it.
+      features.graphCache?.addOwner({ arenaOf: (ks) => ks.arena, isFilling: () => false, knowsEfConstruction: false });
+      return {};
+    },
+  }),
   worker: async (worker) => graphUpkeep(worker, 'vector sets', (ks) => ks.arena),
 };

@@ -10,6 +10,12 @@
  * The number of a row decides its level: one row of each group is in layer 1, one of sixteen such rows in layer 2, and
  * so on. So a write knows the room that a row needs, and the layers need no table of their own.
  *
+ * A row that was restored from a saved graph (cache/) keeps its saved level, although its number has changed. The
+ * levels and upper-layer lists of those rows are in one further block, whose levels never change:
+ *
+ *   restored    | rows | upper rows | a word per row | the upper rows, highest level first | lists with M links |
+ *   row's word  0 if the row's number decides its level, or (index of its first list + 1) × 8 + its level
+ *
  * Invariant 1: a row is *pending* from its write until it has its links and others link to it. Searches scan those.
  * Invariant 2: each write of a row changes its generation. A link to an absent row or to another generation is *stale*,
  *              and counts as none. Generations repeat, so a link can lead far away, which only costs a distance.
@@ -45,10 +51,21 @@ export const GRAPH = {
   sweepCursor: 16,
   /** It changes when all rows become pending again. */
   restarts: 17,
+  /** One of PHASE. */
+  phase: 20,
+  /** The block with the levels of restored rows, or 0. */
+  restored: 21,
+  /** Counts each row that is linked, and each linked row that is removed or replaced. It wraps around. */
+  changes: 22,
 } as const;
+/** Either the graph cache or the first linker claims a `new` graph. Linkers work only on a graph that is `linking`. */
+export const PHASE = { new: 0, restoring: 1, linking: 2 } as const;
+/** The header of the block GRAPH.restored. */
+export const RESTORED = { rows: 0, upperRows: 1, headerWords: 2 } as const;
+export const LEVEL_BITS = 3;
 /** The index of the groups' bytes among the graph's doubles. */
 export const GRAPH_GROUP_BYTES = 9;
-export const GRAPH_BYTES = 80;
+export const GRAPH_BYTES = 96;
 
 /**
  * `present` and `pending` have a bit for each row. Their upper halves mark the pending rows that are *loose*, which
@@ -94,8 +111,8 @@ export function rowInLayer(layer: number, index: number): number {
   return index;
 }
 
-/** Returns the highest layer that has a row. */
-export function levelOf(row: number): number {
+/** Returns the highest layer of a row that was not restored. `OpenGraph.levelOf` covers all rows. */
+export function defaultLevelOf(row: number): number {
   let level = 0;
   for (; level < MAX_LEVEL && (row & (GROUP_ROWS - 1)) === chosenChild(level + 1, row >> GROUP_SHIFT); level++)
     row >>= GROUP_SHIFT;

@@ -2,10 +2,10 @@
  * Gives pending rows their links, and new ones to rows that have lost many. It allocates nothing in the arena and
  * changes one link at a time, so several threads can do it side by side under a shared latch, beside searches.
  */
-import { GRAPH, GROUP_ROWS, levelOf, MAX_LINKS, rowOfLink } from './graph-layout.ts';
+import { GRAPH, GROUP_ROWS, MAX_LINKS, PHASE, rowOfLink } from './graph-layout.ts';
 import { GraphWalk, type Neighbours, passingWidth } from './graph-walk.ts';
 import { type Kernel, SLOT, threadKernel } from './kernel.ts';
-import { OpenGraph } from './open-graph.ts';
+import { graphsOf, type OpenGraph } from './open-graph.ts';
 import type { Pace } from './pace.ts';
 import { RowDistances } from './row-distances.ts';
 import type { VectorRows } from './vector-rows.ts';
@@ -35,6 +35,8 @@ const measured = { rows: new Int32Array(2 * MAX_LINKS + 1), distances: new Float
 export class GraphLinker {
   /** The backlog of all graphs when it last looked (OpenGraph.backlog). */
   backlog = 0;
+  /** True if the graph cache contains files. New graphs are then left to the cache. The caller sets it. */
+  hasSavedGraphs = false;
   private readonly rows: VectorRows;
   private readonly kernel: Kernel;
   private readonly walk = new GraphWalk();
@@ -78,10 +80,10 @@ export class GraphLinker {
     return true;
   }
 
-  private *graphs(): Generator<OpenGraph> {
-    const { arena, graphs } = this.rows;
-    for (let graph = arena.anchor; graph !== 0; graph = graphs.word(graph, GRAPH.next))
-      yield new OpenGraph(arena, graph);
+  /** Returns false while the graph cache may still restore a graph. Claims a new graph if the cache is empty. */
+  private mayLink(graph: OpenGraph): boolean {
+    if (graph.get(GRAPH.phase) === PHASE.new && !this.hasSavedGraphs) graph.changePhase(PHASE.new, PHASE.linking);
+    return graph.get(GRAPH.phase) === PHASE.linking;
   }
 
   /** Begins a job. Returns false if there is no graph in which it could find work. */
@@ -95,7 +97,7 @@ export class GraphLinker {
   /** Gives the turn to the next graph with a backlog. */
   private openNext(): boolean {
     this.jobsLeft = 0;
-    const waiting = [...this.graphs()].filter(({ backlog }) => backlog > 0);
+    const waiting = [...graphsOf(this.rows.arena)].filter((graph) => graph.backlog > 0 && this.mayLink(graph));
     this.backlog = waiting.reduce((sum, { backlog }) => sum + backlog, 0);
     if (this.idleJobs >= waiting.length) {
       this.idleJobs = 0;
@@ -112,7 +114,7 @@ export class GraphLinker {
 
   /** Returns false if the graph that has the turn is gone. */
   private reopen(): boolean {
-    const graph = this.graphs().find(({ identity }) => identity === this.identity);
+    const graph = graphsOf(this.rows.arena).find(({ identity }) => identity === this.identity);
     if (graph === undefined) return false;
     this.open(graph);
     if (this.subject !== 0) this.space.put(SLOT.origin, this.origin!);
@@ -146,7 +148,7 @@ export class GraphLinker {
 
   private hasLostMuch(row: number): boolean {
     const { graph } = this;
-    for (let layer = levelOf(row); layer >= 0; layer--) {
+    for (let layer = graph.levelOf(row); layer >= 0; layer--) {
       let [all, stale] = [0, 0];
       for (let at = graph.openList(row, layer), end = at + graph.listSize(layer); at < end; at++) {
         const link = graph.list[at];
@@ -173,13 +175,13 @@ export class GraphLinker {
   private *link(row: number, isNew: boolean): Work {
     let chosen = this.space.isMeasurable(SLOT.origin) ? yield* this.findNeighbours(row, isNew) : null;
     while (isNew && chosen?.[0].length === 0) {
-      for (let layer = levelOf(row); layer >= 0; layer--) this.dropLinks(row, layer, () => true);
+      for (let layer = this.graph.levelOf(row); layer >= 0; layer--) this.dropLinks(row, layer, () => true);
       if (this.graph.setFirst(row)) return;
       yield;
       chosen = yield* this.findNeighbours(row, isNew);
     }
     if (chosen === null) return this.graph.setLoose(row);
-    for (let layer = levelOf(row); layer >= 0; layer--)
+    for (let layer = this.graph.levelOf(row); layer >= 0; layer--)
       this.dropLinks(row, layer, (link) => isNew || !this.graph.isCurrent(link));
     // Its own lists come first, so that a walk which reaches the row can go on from there.
     for (const [layer, links] of chosen.entries())
@@ -194,7 +196,7 @@ export class GraphLinker {
   /** Returns the links that a row should have, by layer, or null if a new row must stay loose. */
   private *findNeighbours(row: number, isNew: boolean): Work<number[][] | null> {
     const { walk } = this;
-    const level = levelOf(row);
+    const level = this.graph.levelOf(row);
     const effort = this.graph.get(GRAPH.effort);
     const chosen: number[][] = Array.from({ length: level + 1 }, () => []);
     let near: Neighbours = { links: [], distances: [] };

@@ -5,6 +5,7 @@ import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
+import { CACHE_STATE } from './cache/cache-state.ts';
 import { GraphLinker } from './graph-linker.ts';
 import { Pace } from './pace.ts';
 import { VectorRows } from './vector-rows.ts';
@@ -97,6 +98,7 @@ class GraphUpkeep {
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
     let linker = this.linkers.get(shard);
     if (linker === undefined) this.linkers.set(shard, (linker = new GraphLinker(new VectorRows(this.arenas[shard]))));
+    linker.hasSavedGraphs = (start.features.vectors?.[CACHE_STATE.files] ?? 0) > 0;
     const mustEnd = (): boolean => latch.isSought() || latch.isClosed || host.clock.uptimeMs() >= endMs;
     const beginsMore = start.worker < access.owners.inService;
     const hasMore = !isLoading && linker.step(new Pace(SLICE_MS.max * 1000, mustEnd), beginsMore);

@@ -6,17 +6,29 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import {
   ALL_ROWS,
+  defaultLevelOf,
   GRAPH,
   GROUP,
   GROUP_ROWS,
   GROUP_SHIFT,
   GROUP_WORDS,
+  LEVEL_BITS,
   MAX_LEVEL,
+  RESTORED,
   rowInLayer,
   rowOfLink,
 } from './graph-layout.ts';
 
 const lowestBit = (mask: number): number => 31 - Math.clz32(mask & -mask);
+
+/** Yields the graphs of an arena. The latch must be held or shared. */
+export function* graphsOf(arena: Arena): Generator<OpenGraph> {
+  for (let handle = arena.anchor; handle !== 0; ) {
+    const graph = new OpenGraph(arena, handle);
+    yield graph;
+    handle = graph.get(GRAPH.next);
+  }
+}
 
 /** It must not be used after the latch is released. */
 export class OpenGraph {
@@ -29,6 +41,12 @@ export class OpenGraph {
   private readonly ownAt: number;
   private readonly directory: Int32Array;
   private readonly directoryAt: number;
+  /** The segment of the block GRAPH.restored, the start of its words for the rows, and the number of those words. */
+  private readonly restored: Int32Array;
+  private readonly restoredAt: number;
+  private readonly restoredRows: number;
+  /** The handle of the graph's block. */
+  readonly handle: number;
 
   constructor(arena: Arena, graph: number) {
     this.arena = arena;
@@ -39,6 +57,11 @@ export class OpenGraph {
     const directory = this.get(GRAPH.directory);
     this.directory = arena.i32[directory >>> SEGMENT_SHIFT];
     this.directoryAt = (directory & OFFSET_MASK) << 2;
+    const restored = this.get(GRAPH.restored);
+    this.restored = arena.i32[restored >>> SEGMENT_SHIFT];
+    this.restoredAt = ((restored & OFFSET_MASK) << 2) + RESTORED.headerWords;
+    this.restoredRows = restored && this.restored[this.restoredAt - RESTORED.headerWords + RESTORED.rows];
+    this.handle = graph;
   }
 
   /** Returns one of the words of GRAPH. */
@@ -61,7 +84,26 @@ export class OpenGraph {
     return this.get(GRAPH.pending) - this.get(GRAPH.loose) + unswept;
   }
 
+  /** Changes GRAPH.phase atomically. Returns false if the phase is not `from`. */
+  changePhase(from: number, to: number): boolean {
+    return Atomics.compareExchange(this.own, this.ownAt + GRAPH.phase, from, to) === from;
+  }
+
   // ---- rows
+
+  private restoredWordOf(row: number): number {
+    return row < this.restoredRows ? this.restored[this.restoredAt + row] : 0;
+  }
+
+  private get restoredUpperRows(): number {
+    return this.restoredRows && this.restored[this.restoredAt - RESTORED.headerWords + RESTORED.upperRows];
+  }
+
+  /** Returns the highest layer that contains a row. */
+  levelOf(row: number): number {
+    const word = this.restoredWordOf(row);
+    return word === 0 ? defaultLevelOf(row) : word & ((1 << LEVEL_BITS) - 1);
+  }
 
   private entryOf(row: number): number {
     return this.directoryAt + (row >> GROUP_SHIFT) * GROUP_WORDS;
@@ -101,8 +143,15 @@ export class OpenGraph {
       }
       return -1;
     }
-    for (let index = 0; index * GROUP_ROWS ** (layer - 1) < this.groups; index++)
-      if (this.isLinked(rowInLayer(layer, index))) return rowInLayer(layer, index);
+    for (let at = this.restoredAt + this.restoredRows, end = at + this.restoredUpperRows; at < end; at++) {
+      const row = this.restored[at];
+      if (this.levelOf(row) < layer) break;
+      if (this.isLinked(row)) return row;
+    }
+    for (let index = 0; index * GROUP_ROWS ** (layer - 1) < this.groups; index++) {
+      const row = rowInLayer(layer, index);
+      if (this.isLinked(row) && this.restoredWordOf(row) === 0) return row;
+    }
     return -1;
   }
 
@@ -132,6 +181,11 @@ export class OpenGraph {
 
   /** Sets `list`, and returns where the links of a present row begin in it. The row must be in that layer. */
   openList(row: number, layer: number): number {
+    if (layer > 0 && this.restoredWordOf(row) !== 0) {
+      const index = (this.restoredWordOf(row) >>> LEVEL_BITS) - 1 + layer - 1;
+      this.list = this.restored;
+      return this.restoredAt + this.restoredRows + this.restoredUpperRows + index * this.links;
+    }
     const block = this.directory[this.entryOf(row) + GROUP.block];
     this.list = this.arena.i32[block >>> SEGMENT_SHIFT];
     const before = layer === 0 ? 2 * (row & (GROUP_ROWS - 1)) : 2 * GROUP_ROWS + layer - 1;
@@ -170,9 +224,11 @@ export class OpenGraph {
     return ((taken >>> GROUP_ROWS) & (1 << (row & (GROUP_ROWS - 1)))) !== 0;
   }
 
-  /** Makes a taken row a linked one. */
+  /** Marks a row as linked, after a linker has taken and linked it, or after its lists were restored. */
   setLinked(row: number): void {
-    if (this.endPending(row)) Atomics.sub(this.own, this.ownAt + GRAPH.pending, 1);
+    if (!this.endPending(row)) return;
+    Atomics.sub(this.own, this.ownAt + GRAPH.pending, 1);
+    Atomics.add(this.own, this.ownAt + GRAPH.changes, 1);
   }
 
   /** Makes a taken row the only linked one. Returns false if there is another, to which it must link. */

@@ -7,7 +7,16 @@
  */
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import { type Kernel, SLOT, SLOTS_AT } from './kernel.ts';
-import { BLOCK_HEADER_BYTES, KIND, KIND_BITS, KIND_MASK, ROW, rowBytesFor, rowsPerBlockFor } from './row-layout.ts';
+import {
+  BLOCK_HEADER_BYTES,
+  FINGERPRINT_BYTES,
+  KIND,
+  KIND_BITS,
+  KIND_MASK,
+  ROW,
+  rowBytesFor,
+  rowsPerBlockFor,
+} from './row-layout.ts';
 import { roundRow } from './row-writer.ts';
 import type { VectorRows } from './vector-rows.ts';
 
@@ -146,7 +155,8 @@ export class RowDistances {
   /** Returns r·r of two rows. */
   private ownProduct(a: number, b: number): number {
     const { f32 } = this.kernel;
-    return this.kernel.product(a, b, this.rowBytes - ROW.codes) * f32[(a + ROW.scale) >> 2] * f32[(b + ROW.scale) >> 2];
+    const codes = this.rowBytes - ROW.codes - FINGERPRINT_BYTES;
+    return this.kernel.product(a, b, codes) * f32[(a + ROW.scale) >> 2] * f32[(b + ROW.scale) >> 2];
   }
 
   private ownSquares(at: number): number {

@@ -6,8 +6,10 @@ import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import { NO_KEY } from '../../storage/keyspace/key-accounts.ts';
 import {
   ALL_ROWS,
+  defaultLevelOf,
   GRAPH,
   GRAPH_BYTES,
   GRAPH_GROUP_BYTES,
@@ -17,7 +19,6 @@ import {
   GROUP_WORDS,
   type GraphOptions,
   groupBytesFor,
-  levelOf,
   MAX_EFFORT,
   MAX_LEVEL,
   MIN_GRAPH_ROWS,
@@ -77,7 +78,7 @@ export class RowGraphs {
     const directory = this.word(graph, GRAPH.directory);
     const at = group * GROUP_WORDS;
     if (this.word(directory, at + GROUP.block) === 0) {
-      const bytes = groupBytesFor(this.word(graph, GRAPH.links), levelOf(rowInLayer(1, group)));
+      const bytes = groupBytesFor(this.word(graph, GRAPH.links), defaultLevelOf(rowInLayer(1, group)));
       this.replaceBlock(graph, group, this.arena.allocateZeroed(bytes));
     }
     this.forget(graph, row);
@@ -98,7 +99,29 @@ export class RowGraphs {
       this.replaceBlock(graph, group, 0);
   }
 
-  /** Returns the bytes of all blocks of a graph. */
+  /**
+   * Allocates the block GRAPH.restored with `words` words, and copies `head` to its start. Returns false if there is no
+   * memory. A graph does not know its key, so the block counts for no key and no memory rule.
+   */
+  addRestoredBlock(graph: number, head: Int32Array, words: number): boolean {
+    const { arena } = this;
+    if (!arena.reserve(4 * words)) return false;
+    const block = this.chargingNoKey(() => arena.allocateZeroed(4 * words));
+    arena.i32[block >>> SEGMENT_SHIFT].set(head, (block & OFFSET_MASK) << 2);
+    this.setWord(graph, GRAPH.restored, block);
+    arena.trim();
+    return true;
+  }
+
+  private chargingNoKey<Result>(run: () => Result): Result {
+    const { account } = this.arena;
+    this.arena.account = NO_KEY;
+    const result = run();
+    this.arena.account = account;
+    return result;
+  }
+
+  /** Returns the bytes of all blocks of a graph, except GRAPH.restored. */
   bytes(graph: number): number {
     const { arena } = this;
     const groupBytes = arena.f64[graph >>> SEGMENT_SHIFT][((graph & OFFSET_MASK) << 1) + GRAPH_GROUP_BYTES];
@@ -118,6 +141,8 @@ export class RowGraphs {
       this.setWord(graph, GRAPH.groups, groups);
       return true;
     }
+    const restored = this.word(graph, GRAPH.restored);
+    if (restored !== 0) this.chargingNoKey(() => this.arena.release(restored));
     this.arena.release(directory);
     this.arena.release(graph);
     return false;
@@ -131,6 +156,7 @@ export class RowGraphs {
   /** Moves the directory and the groups out of sparse slabs. Returns true if the next step must continue. */
   defragment(graph: number, mover: BlockMover): boolean {
     const directory = mover.moveAt(graph, GRAPH.directory);
+    mover.moveAt(graph, GRAPH.restored);
     return mover.repeat((group) => {
       if (!(group >= 0 && group < this.word(graph, GRAPH.groups))) return 0;
       mover.moveAt(directory, group * GROUP_WORDS + GROUP.block);
@@ -161,13 +187,17 @@ export class RowGraphs {
     this.add(graph, GRAPH.rows, -1);
     if ((present & (bit << GROUP_ROWS)) !== 0) this.add(graph, GRAPH.loose, -1);
     if ((pending & bit) !== 0) this.add(graph, GRAPH.pending, -1);
-    else this.countLoss(graph);
+    else this.countLosses(graph, 1);
   }
 
-  /** The links to a row that is gone are not known. So the repair begins when enough rows are gone to pay for it. */
-  private countLoss(graph: number): void {
+  /**
+   * Records that `count` linked rows are gone. The links that lead to a row are not known, so the repair sweep begins
+   * only when enough rows are gone to justify its cost.
+   */
+  countLosses(graph: number, count: number): void {
+    this.add(graph, GRAPH.changes, count);
     const linked = this.word(graph, GRAPH.rows) - this.word(graph, GRAPH.pending);
-    const lost = this.word(graph, GRAPH.lost) + 1;
+    const lost = this.word(graph, GRAPH.lost) + count;
     const unrepaired = lost + (this.word(graph, GRAPH.sweepLeft) > 0 ? this.word(graph, GRAPH.sweptLost) : 0);
     if (unrepaired > linked) this.restart(graph);
     else if (lost * ROWS_PER_LOSS > linked) this.setSweep(graph, this.word(graph, GRAPH.groups), unrepaired);

@@ -5,11 +5,12 @@
  *               | graph | M | effort | unused | centre: a float32 per dimension |
  *   directory   a handle per block, or 0 if the block has no vector
  *   block       | vectors | capacity | rows … |                          up to 16 KiB, or one row; only block 0 begins smaller
- *   row         | kind, squares | scale f32 | error f32 | length f32 | term f64 | an int8 per dimension |
+ *   row         | kind, squares | scale f32 | error f32 | length f32 | term f64 | an int8 per dimension | fingerprint |
  *
  * A row stands for its vector minus an origin, which its kind names: zero, or the centre. `length` is that of this
  * difference, and `error` is the length of what rounding it has lost. `term` is the part of a distance that does not
  * depend on the query (vector-scan.ts). Above the two bits of the kind is the sum of the squares of the int8.
+ * The fingerprint is a 64-bit hash of the unquantized vector. Saved graphs identify their nodes by it (cache/).
  * M is 0 in a table that never gets a graph (graph-layout.ts).
  *
  * Invariant 1: the centre is the mean of the first CENTRE_SAMPLES vectors. No row uses it before, and it never changes
@@ -45,9 +46,11 @@ export const MAX_ROW_CODE = 127;
 /** The mean of this many vectors makes the differences only 3 % longer than the true mean would. */
 export const CENTRE_SAMPLES = 16;
 
-/** Returns the length of a row with its header, which is a multiple of 8. */
+export const FINGERPRINT_BYTES = 8;
+
+/** Returns the length of a row with its header and fingerprint, which is a multiple of 8. */
 export function rowBytesFor(dimensions: number): number {
-  return ROW.codes + ((dimensions + 7) & ~7);
+  return ROW.codes + ((dimensions + 7) & ~7) + FINGERPRINT_BYTES;
 }
 
 /** Returns the number of rows in a full block. It is at least 1, also if a row is longer than a small block. */

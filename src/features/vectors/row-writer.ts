@@ -1,7 +1,7 @@
 /** Makes the bytes of a row (row-layout.ts). Each function returns a view that is valid until the next call of one. */
 import { type Metric, normalize, normalizingFactor } from './distances.ts';
 import { MAX_ROUNDED_SQUARES, round, roundedUp, subtract } from './rounding.ts';
-import { KIND, KIND_BITS, MAX_ROW_CODE, MAX_ROW_SQUARES, ROW, rowBytesFor } from './row-layout.ts';
+import { FINGERPRINT_BYTES, KIND, KIND_BITS, MAX_ROW_CODE, MAX_ROW_SQUARES, ROW, rowBytesFor } from './row-layout.ts';
 
 /** What a float32 may lose of a number. */
 const FLOAT32_ERROR = 2 ** -23;
@@ -14,6 +14,7 @@ function scratchFor(dimensions: number) {
   return {
     bytes,
     codes: new Int8Array(bytes.buffer, ROW.codes, dimensions),
+    codeWords: new Int32Array(bytes.buffer, ROW.codes, Math.ceil(dimensions / 4)),
     unit: new Float64Array(dimensions),
     centred: new Float64Array(dimensions),
     zeros: new Float32Array(dimensions),
@@ -37,6 +38,24 @@ function writeHeader(
   return bytes;
 }
 
+/**
+ * Hashes `words` into the fingerprint of the scratch row, with two multiply-xorshift lanes. Changing this function
+ * makes all saved graphs stale.
+ */
+function writeFingerprint(words: Int32Array): void {
+  let low = 0x243f6a88;
+  let high = 0x13198a2e;
+  for (let i = 0; i < words.length; i++) {
+    low = Math.imul(low ^ words[i], 0x9e3779b1);
+    high = Math.imul(high + words[i], 0x85ebca6b);
+    low ^= low >>> 15;
+    high ^= high >>> 13;
+  }
+  const { bytes } = scratch;
+  bytes.writeInt32LE(low, bytes.length - FINGERPRINT_BYTES);
+  bytes.writeInt32LE(high, bytes.length - FINGERPRINT_BYTES / 2);
+}
+
 function sumOfSquares(codes: Int8Array): number {
   let sum = 0;
   for (let i = 0; i < codes.length; i++) sum += codes[i] * codes[i];
@@ -50,6 +69,7 @@ function sumOfSquares(codes: Int8Array): number {
 export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Array | null, samples?: number): Buffer {
   if (scratch.codes.length !== vector.length) scratch = scratchFor(vector.length);
   const { codes, centred } = scratch;
+  writeFingerprint(new Int32Array(vector.buffer, vector.byteOffset, 2 * vector.length));
   const stretch = metric === 'COSINE' ? normalizingFactor(vector) : 1;
   const point = stretch === null ? normalize(vector, scratch.unit) : vector;
   const factor = stretch ?? 1;
@@ -78,6 +98,7 @@ export function roundRow(metric: Metric, vector: Float64Array, centre: Float32Ar
 export function rowOfCodes(codes: Buffer, step: number): Buffer {
   if (scratch.codes.length !== codes.length) scratch = scratchFor(codes.length);
   codes.copy(scratch.bytes, ROW.codes);
+  writeFingerprint(scratch.codeWords);
   const squaredCodes = sumOfSquares(scratch.codes);
   const squares = squaredCodes * step * step;
   const length = squares > MAX_ROUNDED_SQUARES ? Number.POSITIVE_INFINITY : Math.sqrt(squares);

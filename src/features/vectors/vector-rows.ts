@@ -15,6 +15,7 @@ import {
   BLOCK,
   BLOCK_HEADER_BYTES,
   CENTRE_SAMPLES,
+  FINGERPRINT_BYTES,
   KIND,
   ROOT,
   ROOT_BLOCK_BYTES,
@@ -168,6 +169,15 @@ export class VectorRows {
     const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
     const start = ((block & OFFSET_MASK) << 4) + this.offsetOf(root, row) + ROW.codes;
     return this.arena.buf[block >>> SEGMENT_SHIFT].subarray(start, start + dimensions);
+  }
+
+  /** Copies the fingerprint of a row that is present to `out[2 * row]` and `out[2 * row + 1]`. */
+  copyFingerprint(root: number, row: number, out: Int32Array): void {
+    const dimensions = this.dimensions(root);
+    const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
+    const at = (this.offsetOf(root, row) + rowBytesFor(dimensions) - FINGERPRINT_BYTES) >> 2;
+    out[2 * row] = this.word(block, at);
+    out[2 * row + 1] = this.word(block, at + 1);
   }
 
   /** Returns the bytes that a vector would have as a row of this table (row-writer.ts). */

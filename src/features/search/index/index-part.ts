@@ -46,7 +46,7 @@ const LONG = { textBytes: 8192, terms: 1024 } as const;
  * About what the shared tables and trees take for each item. Memory rules count this, besides the blocks of documents
  * and terms.
  */
-const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 32, link: 9 } as const;
+const SHARED_BYTES = { document: 24, term: 52, posting: 2, number: 18, vector: 40, link: 9 } as const;
 const WORK_PER_TEXT_BYTE = 16;
 const DRAFT_STEP = { textBytes: 1024, terms: 128 } as const;
 

@@ -14,6 +14,7 @@ import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
 import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { type Catalog, catalogOf } from '../definitions/catalog.ts';
+import { Blocks } from './blocks.ts';
 import type { Key } from './documents.ts';
 import { PHASE } from './draft.ts';
 import { IndexPart, PartTools } from './index-part.ts';
@@ -29,8 +30,16 @@ export const STEP_MS = 0.4;
 const RELEASED_PER_STEP = 32;
 /** What the shortest document takes in one part. */
 const WORK_PER_PART = 2048;
+/** Ordinary writes leave up to this many keys in the queue. */
+const MAX_SMALL_LAG = 256;
 
 const isBuilding = (part: IndexPart): boolean => part.get(PART.state) === PART_STATE.building;
+
+/** Returns true while the indexes of a shard are being built, or lag far behind its keys. The latch may be shared. */
+export function isFilling({ index }: Keyspace): boolean {
+  const { arena, root, pending } = index!;
+  return pending > MAX_SMALL_LAG || (root !== 0 && new Blocks(arena).word(root, ROOT.mayBuild) !== 0);
+}
 
 const all = new WeakMap<Keyspace, ShardIndexes>();
 

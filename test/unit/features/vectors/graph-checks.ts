@@ -1,7 +1,7 @@
 /** What tests of graphs share: data with clusters, the work of the upkeep, and the invariants. */
 import { expect } from 'vitest';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { GRAPH, GROUP_ROWS, levelOf, rowOfLink } from '../../../../src/features/vectors/graph-layout.ts';
+import { GRAPH, GROUP_ROWS, rowOfLink } from '../../../../src/features/vectors/graph-layout.ts';
 import { GraphLinker } from '../../../../src/features/vectors/graph-linker.ts';
 import { Pace } from '../../../../src/features/vectors/pace.ts';
 import { VectorRows } from '../../../../src/features/vectors/vector-rows.ts';
@@ -55,10 +55,10 @@ function checkGraph(rows: VectorRows, root: number) {
   expect(linked.length + pending.length).toBe(rows.count(root));
   let links = 0;
   for (const row of linked) {
-    for (let layer = 0; layer <= levelOf(row); layer++) {
+    for (let layer = 0; layer <= graph.levelOf(row); layer++) {
       const others = graph.linksOf(row, layer).map(rowOfLink);
       if (layer === 0) links += others.length;
-      if (others.some((other) => other === row || levelOf(other) < layer) || new Set(others).size < others.length)
+      if (others.some((other) => other === row || graph.levelOf(other) < layer) || new Set(others).size < others.length)
         expect.fail(`row ${row} links to ${others} in layer ${layer}`);
     }
   }

@@ -1,0 +1,78 @@
+/** The directory of the graph cache, with one file for each saved graph. */
+import { statfsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { systemFiles as files, OPEN } from '../../../env/files.ts';
+import { randomHex } from '../../../env/random.ts';
+import { GraphFile } from './graph-file.ts';
+
+const SUFFIX = { complete: '.graph', temporary: '.tmp' } as const;
+/** The cache leaves this much disk space to the AOF and to snapshots, whose failure would stop writes. */
+const MIN_FREE_BYTES = 256 * 2 ** 20;
+
+/** A complete file. */
+export interface SavedGraph {
+  readonly path: string;
+  readonly bytes: number;
+  readonly header: Int32Array;
+}
+
+/** The disk has too little free space for a file. */
+export class NoSpaceError extends Error {}
+
+/** All methods throw system errors. */
+export class CacheDirectory {
+  readonly path: string;
+  private readonly model: string;
+
+  /** The directory is created with the first file, and inherits the owner and mode of the directory `model`. */
+  constructor(path: string, model: string) {
+    this.path = path;
+    this.model = model;
+  }
+
+  /** Removes the files that a crash left incomplete, and returns the paths of the complete files. */
+  list(): string[] {
+    const paths = files.list(this.path).map((name) => join(this.path, name));
+    for (const path of paths) if (path.endsWith(SUFFIX.temporary)) files.remove(path);
+    return paths.filter((path) => path.endsWith(SUFFIX.complete));
+  }
+
+  /** Opens a file, reads its header and calls `use`. Throws DamagedGraphError. */
+  async read<Result>(path: string, use: (file: GraphFile, saved: SavedGraph) => Promise<Result>): Promise<Result> {
+    const fd = files.open(path, OPEN.read);
+    try {
+      const file = new GraphFile(fd);
+      return await use(file, { path, bytes: files.size(fd), header: await file.readHeader() });
+    } finally {
+      files.close(fd);
+    }
+  }
+
+  /**
+   * Creates a file of about `bytes` bytes. `fill` writes the frames and returns the header. The file gets its final
+   * name only when it is complete. Throws NoSpaceError.
+   */
+  async create(bytes: number, fill: (file: GraphFile) => Promise<Int32Array>): Promise<SavedGraph> {
+    // This also fails if the data directory was removed, which the cache must not create again.
+    const { bavail, bsize } = statfsSync(dirname(this.path));
+    if (bavail * bsize < 2 * bytes + MIN_FREE_BYTES) throw new NoSpaceError('the disk is almost full');
+    files.makeDirectory(this.path, { model: this.model });
+    const stem = join(this.path, randomHex(8));
+    const [temporary, path] = [stem + SUFFIX.temporary, stem + SUFFIX.complete];
+    try {
+      const fd = files.open(temporary, OPEN.create, { model: path });
+      const file = new GraphFile(fd);
+      let header: Int32Array;
+      try {
+        header = await fill(file);
+        await file.sync();
+      } finally {
+        files.close(fd);
+      }
+      files.rename(temporary, path);
+      return { path, bytes: file.position, header };
+    } finally {
+      files.remove(temporary);
+    }
+  }
+}

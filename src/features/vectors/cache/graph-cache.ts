@@ -1,0 +1,359 @@
+/**
+ * Decides when graphs are restored and saved, and when files are removed. It runs on the acceptor, one graph at a time.
+ *
+ * Invariant 1: while the cache contains files, linkers leave each new graph to the cache, which must hand it back.
+ * Invariant 2: the files are only a cache. Any error costs a rebuild and a warning, but neither data nor the start.
+ * Invariant 3: a new file replaces the graph's previous file or an unused file if there is one, so the number of files
+ *              never exceeds the greatest number of graphs that existed at one time.
+ */
+import { rm } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
+import { nextIteration, pause } from '../../../env/pauses.ts';
+import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
+import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
+import { claimsOf } from '../../../server/persistence/directory-claim.ts';
+import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { GRAPH, MIN_GRAPH_ROWS, PHASE } from '../graph-layout.ts';
+import { graphsOf, type OpenGraph } from '../open-graph.ts';
+import { VectorRows } from '../vector-rows.ts';
+import { CacheDirectory, NoSpaceError, type SavedGraph } from './cache-directory.ts';
+import { CACHE_STATE } from './cache-state.ts';
+import { type GraphAccess, type GraphShape, InterruptedError, shapeOf } from './graph-access.ts';
+import { DamagedGraphError, HEADER, listWordsOf } from './graph-file.ts';
+import { GraphRestorer } from './restore-graph.ts';
+import { saveGraph } from './save-graph.ts';
+
+/** Linking fewer rows again after a restart takes a fraction of a second, which does not justify a save. */
+const MIN_UNSAVED_CHANGES = 256;
+/** A graph that keeps changing is saved when this share of its rows is unsaved. */
+const MAX_UNSAVED_SHARE = 1 / 16;
+/** After a round of saves the cache waits this many times the duration of the round, and at least MIN_PAUSE_MS. */
+const PAUSE_FACTOR = 30;
+const MIN_PAUSE_MS = 5000;
+const PAUSE_AFTER_ERROR_MS = 60_000;
+/** A file without a graph is kept this long, because a load or an index build may still produce its vectors. */
+const UNUSED_FILE_MS = 600_000;
+
+/** A feature that keeps graphs in one arena of each shard. */
+export interface GraphOwner {
+  arenaOf(ks: Keyspace): Arena;
+  /** Returns true while the graphs of a shard lack many rows that they are about to get. The latch is shared. */
+  isFilling(ks: Keyspace): boolean;
+  /** True if a graph has the same efConstruction after a load. A saved graph with another value is then not used. */
+  readonly knowsEfConstruction: boolean;
+}
+
+/** A graph as it was at the last check. */
+interface LiveGraph {
+  readonly identity: number;
+  readonly owner: GraphOwner;
+  readonly ks: Keyspace;
+  readonly shape: GraphShape;
+  readonly isNew: boolean;
+  readonly isFilling: boolean;
+  readonly linked: number;
+  /** GRAPH.changes. */
+  readonly changes: number;
+}
+
+interface CacheEntry extends SavedGraph {
+  /** The identity of the graph that was last saved to this file or restored from it, or -1. */
+  graph: number;
+  /** GRAPH.changes of that graph at that time. */
+  changes: number;
+  /** The uptime at which that graph was last seen. */
+  usedMs: number;
+}
+
+/** The graph cache of one server. Call `start` after the load, `check` periodically, and `stop` at a shutdown. */
+export class GraphCache {
+  private readonly acceptor: Acceptor;
+  private readonly state: Float64Array;
+  private readonly directory: CacheDirectory;
+  private readonly owners: GraphOwner[] = [];
+  private readonly entries = new Set<CacheEntry>();
+  private graphs = new Map<number, LiveGraph>();
+  private phase: 'starting' | 'serving' | 'stopping' | 'ended' = 'starting';
+  private running: Promise<void> | null = null;
+  private nextSaveMs = 0;
+
+  constructor(acceptor: Acceptor) {
+    const { settings, host } = acceptor;
+    const { parent, directory } = dataSetLocation(settings);
+    this.acceptor = acceptor;
+    this.state = acceptor.memory.features.vectors!;
+    this.directory = new CacheDirectory(resolve(parent, `${settings.path('dbfilename')}.hnsw`), directory);
+    host.atExit(() => (this.phase = 'ended'));
+  }
+
+  addOwner(owner: GraphOwner): void {
+    this.owners.push(owner);
+  }
+
+  /** Reads the headers of all files, and restores the graphs that are complete by now, before clients are served. */
+  async start(): Promise<void> {
+    let paths: string[] = [];
+    await this.attempt(`Cannot read the directory ${this.directory.path}`, async () => {
+      paths = this.directory.list();
+    });
+    for (const path of paths)
+      await this.readOrDiscard(path, () => this.directory.read(path, async (_, saved) => this.add(saved, -1, 0)));
+    if (this.entries.size > 0) {
+      await this.findGraphs();
+      await this.restoreNewGraphs();
+    }
+    if (this.phase === 'starting') this.phase = 'serving';
+  }
+
+  /** Begins a round of restoring, saving and removing, unless a round is running or there is nothing to look at. */
+  check(): void {
+    const { access, host } = this.acceptor;
+    if (this.phase !== 'serving' || this.running !== null || (access.stateBits() & STATE.loading) !== 0) return;
+    const isEmpty = this.owners.every(({ arenaOf }) => access.spaces.every((ks) => arenaOf(ks).anchor === 0));
+    if (isEmpty && this.entries.size === 0 && this.graphs.size === 0) return;
+    host.watch((this.running = this.runRound().finally(() => (this.running = null))));
+  }
+
+  /** Saves the graphs that have changed. No command changes data any more. */
+  async stop(): Promise<void> {
+    this.phase = 'stopping';
+    await this.running;
+    await this.findGraphs();
+    await this.saveGraphs(() => true);
+  }
+
+  private async runRound(): Promise<void> {
+    const previous = this.graphs;
+    await this.findGraphs();
+    await this.restoreNewGraphs();
+    const nowMs = this.uptimeMs();
+    for (const entry of this.entries) {
+      if (this.graphs.has(entry.graph)) entry.usedMs = nowMs;
+      else if (nowMs - entry.usedMs > UNUSED_FILE_MS && !this.isAwaited(entry)) await this.remove(entry.path);
+    }
+    if (nowMs < this.nextSaveMs) return;
+    await this.saveGraphs(
+      ({ identity, linked, changes }, unsaved) =>
+        unsaved >= linked * MAX_UNSAVED_SHARE || previous.get(identity)?.changes === changes,
+    );
+  }
+
+  private uptimeMs(): number {
+    return this.acceptor.host.clock.uptimeMs();
+  }
+
+  private async findGraphs(): Promise<void> {
+    const graphs = new Map<number, LiveGraph>();
+    for (const owner of this.owners) {
+      for (const ks of this.acceptor.access.spaces.filter((ks) => owner.arenaOf(ks).anchor !== 0)) {
+        await this.whileShared(ks, () => {
+          const rows = new VectorRows(owner.arenaOf(ks));
+          const isFilling = owner.isFilling(ks);
+          for (const graph of graphsOf(rows.arena)) {
+            const { identity, linked } = graph;
+            const [isNew, changes] = [graph.get(GRAPH.phase) === PHASE.new, graph.get(GRAPH.changes)];
+            graphs.set(identity, {
+              identity,
+              owner,
+              ks,
+              shape: shapeOf(rows, graph),
+              isNew,
+              isFilling,
+              linked,
+              changes,
+            });
+          }
+        });
+      }
+    }
+    this.graphs = graphs;
+    this.publishState();
+  }
+
+  // ---- restoring
+
+  private isAwaited(entry: CacheEntry): boolean {
+    return this.graphs.values().some((graph) => graph.isNew && fits(entry, graph));
+  }
+
+  private async restoreNewGraphs(): Promise<void> {
+    const beganMs = this.uptimeMs();
+    let restored = 0;
+    for (const graph of this.graphs.values()) {
+      if (!graph.isNew || this.phase === 'stopping') continue;
+      const candidates = [...this.entries].filter((entry) => fits(entry, graph));
+      if (candidates.length > 0 && (graph.isFilling || this.acceptor.dataKeeper?.isBehind() === true)) continue;
+      await this.attempt('Cannot restore a vector graph, so it is built again', async () => {
+        const access = this.accessTo(graph);
+        if (!(await access.shared((open) => open.changePhase(PHASE.new, PHASE.restoring)))) return;
+        try {
+          if (candidates.length > 0) restored += await this.restoreBest(graph, access, candidates);
+        } finally {
+          await access.shared((open) => open.changePhase(PHASE.restoring, PHASE.linking));
+        }
+      });
+    }
+    if (restored === 0) return;
+    this.state[CACHE_STATE.restoredVectors] += restored;
+    const seconds = ((this.uptimeMs() - beganMs) / 1000).toFixed(3);
+    this.acceptor.log.line('notice', `Restored the graph links of ${restored} vectors in ${seconds} seconds`);
+    await this.findGraphs();
+  }
+
+  /** Restores from the candidate with the most matching nodes. Returns the number of restored rows. */
+  private async restoreBest(graph: LiveGraph, access: GraphAccess, candidates: CacheEntry[]): Promise<number> {
+    const restorer = await GraphRestorer.prepare(access);
+    const isUsed = (entry: CacheEntry): number => Number(this.graphs.has(entry.graph));
+    const [{ entry, estimate }] = candidates
+      .map((entry) => ({ entry, estimate: restorer.estimate(entry.header) }))
+      .sort((a, b) => b.estimate - a.estimate || isUsed(a.entry) - isUsed(b.entry));
+    if (estimate === 0) return 0;
+    let restored = 0;
+    await this.readOrDiscard(entry.path, () =>
+      this.directory.read(entry.path, async (file) => void (restored = await restorer.restore(file, entry.header))),
+    );
+    // The rows that were linked count as saved. The nodes that were lost count as changes.
+    if (restored > 0 && !isUsed(entry)) Object.assign(entry, { graph: graph.identity, changes: restored });
+    return restored;
+  }
+
+  /** Runs `read`. If the file is damaged or unreadable, logs a warning and removes the file. */
+  private async readOrDiscard(path: string, read: () => Promise<void>): Promise<void> {
+    try {
+      await read();
+    } catch (error) {
+      if (!(error instanceof DamagedGraphError || isSystemError(error))) throw error;
+      this.acceptor.log.line(
+        'warning',
+        `Discarding the saved vector graph ${path}: ${error.message}. No data is lost.`,
+      );
+      await this.remove(path);
+    }
+  }
+
+  // ---- saving
+
+  /** Returns each graph that is large enough to be saved, with its file and the number of changes that the file lacks. */
+  private unsavedGraphs(): { graph: LiveGraph; entry: CacheEntry | undefined; unsaved: number }[] {
+    const entries = new Map(this.entries.values().map((entry) => [entry.graph, entry]));
+    return [...this.graphs.values()]
+      .filter(({ linked }) => linked >= MIN_GRAPH_ROWS)
+      .map((graph) => {
+        const entry = entries.get(graph.identity);
+        return { graph, entry, unsaved: entry === undefined ? graph.linked : (graph.changes - entry.changes) >>> 0 };
+      });
+  }
+
+  private async saveGraphs(isDue: (graph: LiveGraph, unsaved: number) => boolean): Promise<void> {
+    const { settings, host } = this.acceptor;
+    // A server that writes neither an AOF nor a snapshot has no vectors after a restart.
+    const writesData = ['journal', 'snapshot'].some((purpose) => claimsOf(host).pathOf(purpose) !== '');
+    if (!writesData || !settings.flag('save-vector-graphs')) return;
+    const beganMs = this.uptimeMs();
+    for (const { graph, entry, unsaved } of this.unsavedGraphs()) {
+      if (unsaved < MIN_UNSAVED_CHANGES || !isDue(graph, unsaved)) continue;
+      const failure = `Cannot save a vector graph in ${this.directory.path}, so a restart may have to build it again`;
+      const isSaved = await this.attempt(failure, () => this.save(graph, entry));
+      this.state[CACHE_STATE.hasFailed] = Number(!isSaved);
+      const pauseMs = isSaved
+        ? Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (this.uptimeMs() - beganMs))
+        : PAUSE_AFTER_ERROR_MS;
+      this.nextSaveMs = this.uptimeMs() + pauseMs;
+      if (!isSaved) return;
+    }
+  }
+
+  private async save(graph: LiveGraph, previous: CacheEntry | undefined): Promise<void> {
+    const bytes = 4 * graph.linked * listWordsOf(graph.shape.m, 1);
+    const saved = await this.directory.create(bytes, (file) => saveGraph(this.accessTo(graph), file));
+    const replaced =
+      previous ?? this.entries.values().find((entry) => !this.graphs.has(entry.graph) && !this.isAwaited(entry));
+    this.add(saved, graph.identity, graph.changes);
+    if (replaced !== undefined) await this.remove(replaced.path);
+  }
+
+  // ---- files
+
+  private add(saved: SavedGraph, graph: number, changes: number): void {
+    this.entries.add({ ...saved, graph, changes, usedMs: this.uptimeMs() });
+    this.publishState();
+  }
+
+  private async remove(path: string): Promise<void> {
+    for (const entry of this.entries) if (entry.path === path) this.entries.delete(entry);
+    await this.attempt(`Cannot remove the saved vector graph ${path}`, () => rm(path, { force: true }));
+    this.publishState();
+  }
+
+  private publishState(): void {
+    const { state, entries } = this;
+    state[CACHE_STATE.files] = entries.size;
+    state[CACHE_STATE.fileBytes] = entries.values().reduce((sum, { bytes }) => sum + bytes, 0);
+    state[CACHE_STATE.unsavedChanges] = this.unsavedGraphs().reduce((sum, { unsaved }) => sum + unsaved, 0);
+  }
+
+  /** Runs `work`. Logs `failure` and returns false if the system is at fault. An interruption is not a failure. */
+  private async attempt(failure: string, work: () => Promise<void>): Promise<boolean> {
+    try {
+      await work();
+    } catch (error) {
+      if (error instanceof InterruptedError) return true;
+      if (!(error instanceof NoSpaceError || isSystemError(error) || isAllocationFailure(error))) throw error;
+      this.acceptor.log.line('warning', `${failure}: ${error.message}`);
+      return false;
+    }
+    return true;
+  }
+
+  // ---- latches
+
+  /** Runs `step` while the latch of a shard is shared. Does not run it if the server ends first. */
+  private async whileShared(ks: Keyspace, step: () => void): Promise<void> {
+    const latch = this.acceptor.access.latches[ks.shard];
+    for (await nextIteration(); this.phase !== 'ended'; await pause(1)) {
+      if (!latch.shareSpin(SPIN_MICROS)) continue;
+      try {
+        return step();
+      } finally {
+        latch.release();
+      }
+    }
+  }
+
+  private accessTo({ identity, owner, ks }: LiveGraph): GraphAccess {
+    const rows = new VectorRows(owner.arenaOf(ks));
+    const stepUnder =
+      (latched: (run: () => void) => Promise<void>) =>
+      async <Result>(step: (graph: OpenGraph) => Result): Promise<Result> => {
+        const results: Result[] = [];
+        await latched(() => {
+          const graph = graphsOf(rows.arena).find((one) => one.identity === identity);
+          if (graph !== undefined) results.push(step(graph));
+        });
+        if (results.length === 0) throw new InterruptedError();
+        return results[0];
+      };
+    return {
+      rows,
+      shared: stepUnder((run) => this.whileShared(ks, run)),
+      exclusive: stepUnder(async (run) => {
+        if (this.phase !== 'ended') await underAllLatchesSoon(this.acceptor.access, run);
+      }),
+    };
+  }
+}
+
+/** Returns true if a saved graph was built with the parameters of a live graph. */
+function fits({ header }: SavedGraph, { shape, owner }: LiveGraph): boolean {
+  return (
+    header[HEADER.metric] === shape.metric &&
+    header[HEADER.dimensions] === shape.dimensions &&
+    header[HEADER.m] === shape.m &&
+    (header[HEADER.efConstruction] === shape.efConstruction || !owner.knowsEfConstruction)
+  );
+}
