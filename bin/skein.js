@@ -1,5 +1,8 @@
 #!/usr/bin/env node
-/** The program `skein`. The package has the bundle. A clone builds the same bundle when its sources have changed. */
+/**
+ * The `skein` executable. The published package ships a prebuilt bundle. In a clone of the repository, this script
+ * builds the same bundle whenever the sources have changed.
+ */
 import { existsSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
@@ -12,18 +15,20 @@ function fail(text) {
 }
 
 if (isClone && !existsSync(new URL('../node_modules/rolldown', import.meta.url))) fail('Run `npm install` first.');
-// The check is here, because an old Node.js fails while it loads the bundle, and then prints pages of minified code.
+// Check the version before loading the bundle: an old Node.js would fail while loading it and print pages of minified
+// code.
 const [major, minor] = process.versions.node.split('.').map(Number);
 if (major < 22 || (major === 22 && minor < 12))
   fail(`Skein needs Node.js 22.12 or later; this is ${process.versions.node}.`);
 
 if (isClone) {
-  // `npm start` passes signals only to its shell, which may end without passing them on (src/server/main/shutdown.ts).
+  // `npm start` forwards signals only to its shell, which may exit without forwarding them. So the server is given the
+  // parent's pid to watch (src/server/main/shutdown.ts).
   if (process.env.npm_lifecycle_event === 'start' && process.env.npm_package_name === 'skein-server')
     process.env.SKEIN_PARENT = String(process.ppid);
-  // The build has a process of its own, so that the server does not keep the memory of the bundler.
+  // Build in a child process, so that the server does not retain the bundler's memory.
   const { spawnSync } = await import('node:child_process');
-  // Only the Node.js of the clone is sure to run TypeScript.
+  // Prefer the Node.js in node_modules: the system's version may be unable to run TypeScript.
   const name = process.platform === 'win32' ? 'node.exe' : 'node';
   const ownNode = fileURLToPath(new URL(`../node_modules/node/bin/${name}`, import.meta.url));
   const built = spawnSync(existsSync(ownNode) ? ownNode : process.execPath, [builder], {
@@ -31,7 +36,7 @@ if (isClone) {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   if (built.status !== 0) fail(`The server could not be built${built.error ? `: ${built.error.message}` : '.'}`);
-  // A server that starts over, or starts a daemon, runs this path again.
+  // Point argv[1] at the bundle, because the server executes that path when it re-executes itself or daemonizes.
   process.argv[1] = built.stdout.trim();
   await import(pathToFileURL(process.argv[1]).href);
 } else {

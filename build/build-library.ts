@@ -1,11 +1,12 @@
 /**
- * What programs import from the package, in dist/library. It must survive a program's bundler: it names no file by a
- * path, and takes the modules of Node.js without `require`.
+ * Builds the library that applications import from the package, in dist/library. The output must still work after an
+ * application's own bundler has processed it, so it refers to no file by path and loads Node.js built-ins without
+ * `require`.
  *
  *   index.cjs, index.mjs   src/embedded/package-entry.ts, for `require` and `import`
  *   <name>.cjs, .mjs       src/embedded/exports/<name>.ts, as `skein-server/<name>`
- *   server-<hash>.cjs      the whole server, of which all exports share one copy
- *   thread-code.cjs        the code of the threads, as text (src/embedded/packed-thread.ts)
+ *   server-<hash>.cjs      the whole server; all exports share this one copy
+ *   thread-code.cjs        the source code of the threads, as strings (src/embedded/packed-thread.ts)
  */
 import { globSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -18,22 +19,25 @@ import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bun
 const PROJECT = join(import.meta.dirname, '..');
 const EXPORTS = join(PROJECT, 'src/embedded/exports');
 
-/** The files of workers/ that the library starts. They cannot use top-level await. */
+/** The thread entry points in workers/ that the library starts. They cannot use top-level await. */
 const THREADS = ['embedded', 'link', 'gateway', 'journal', 'sync-lane', 'background', 'claim-probe'];
 
 /**
- * All modules are in one file, except the entries and the one that imports ioredis, which a program need not have.
- * A file that loaded later would get a second copy of the server after `jest.resetModules()`.
+ * Puts all modules into one chunk, except the entry points and the module that imports ioredis, which the application
+ * may not have installed. A lazily loaded chunk would get a second copy of the server after `jest.resetModules()`.
  */
 const SERVER_GROUP = {
   name: 'server',
   test: (id: string) => !/(package-entry|exports.[\w-]+|redis-mock)\.ts$/.test(id),
 };
 
-/** The end of the names of the files behind `<name>.cjs` and `<name>.mjs`. */
+/** File name suffix of the bundled entry chunks that `<name>.cjs` and `<name>.mjs` re-export. */
 const INNER = '-exports';
 
-/** This runs before any other code. An old Node.js would fail somewhere in it, with a message that does not help. */
+/**
+ * Node.js version check that is prepended to each entry chunk. Without it, an old Node.js would fail somewhere in the
+ * bundle with an unhelpful message.
+ */
 const VERSION_CHECK = `{
   const [major, minor] = process.versions.node.split('.').map(Number);
   const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '. ' +
@@ -43,7 +47,7 @@ const VERSION_CHECK = `{
 }
 `;
 
-/** Returns the files of the library, with names from dist/. */
+/** Bundles the library and returns its files. File names are relative to dist/. */
 export async function bundleForPrograms(): Promise<BuiltFile[]> {
   const subpaths = globSync('*.d.ts', { cwd: EXPORTS }).map((file) => basename(file, '.d.ts'));
   const entries = Object.fromEntries([
@@ -55,10 +59,10 @@ export async function bundleForPrograms(): Promise<BuiltFile[]> {
   const [library, threads] = await Promise.all([
     chunksOf(entries, [withoutFiles, BUILTINS_AT_RUN_TIME], {
       codeSplitting: { groups: [SERVER_GROUP] },
-      // Node.js prints the line of an error that the program does not catch.
+      // Keep lines short, because Node.js prints the source line of an uncaught error.
       minify: minifyOptions('short lines'),
     }),
-    // The small threads must not load the whole server, so their chunks are left to the bundler.
+    // Use the bundler's default code splitting here, so that small threads do not load the whole server.
     chunksOf(threadEntries, [withoutFiles], { minify: minifyOptions('one line') }),
   ]);
   const threadCode = Object.fromEntries(threads.map(({ fileName, code }) => [`./${fileName}`, code]));
@@ -104,7 +108,7 @@ async function chunksOf(
   return chunks;
 }
 
-/** Replaces the modules that find files by their paths. */
+/** Returns a plugin that replaces the modules that locate files by path with self-contained equivalents. */
 function withoutPaths(page: readonly BuiltFile[]): Plugin {
   return {
     name: 'without paths',
@@ -116,7 +120,7 @@ function withoutPaths(page: readonly BuiltFile[]): Plugin {
         return "import { Tokenizer } from 'cborg'; export const loadCbor = () => ({ Tokenizer });";
       return id.endsWith('page-source.ts') ? `export const pageSource = async () => ${JSON.stringify(page)};` : null;
     },
-    // It uses two globals while it is loaded, which Jest's jsdom does not have.
+    // cborg uses the globals TextEncoder and TextDecoder at load time, and Jest's jsdom environment lacks them.
     transform: (code, id) =>
       /[\\/]cborg[\\/]/.test(id) && /new Text(En|De)coder/.test(code)
         ? `import { TextDecoder, TextEncoder } from 'node:util';${code}`
@@ -136,9 +140,9 @@ function stemmerLoader(): string {
 }
 
 /**
- * Returns the two files that package.json names for an export. Runtimes and bundlers disagree about what `import` makes
- * of a CommonJS module with a default export, so it is spelled out. If a subpath has a default export, `require`
- * returns that with the others as its properties.
+ * Returns the .cjs and .mjs wrapper files that package.json lists for an export. Runtimes and bundlers disagree on how
+ * to `import` a CommonJS module with a default export, so the wrappers re-export every name explicitly. If a subpath
+ * has a default export, `require` returns that export, with the named exports as its properties.
  */
 function outerFiles({ fileName, exports }: OutputChunk): BuiltFile[] {
   const name = fileName.slice(0, -`${INNER}.cjs`.length);

@@ -1,10 +1,13 @@
-/** The licences of the libraries whose code is in dist/. Each of them asks that its text goes with every copy. */
+/**
+ * Collects the licences of the libraries whose code is bundled into dist/. Each licence requires its text to accompany
+ * every copy.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { BuiltFile } from './build.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
-/** The dashboard's page has these. The package does not depend on them. */
+/** Libraries that are bundled into the dashboard page but are not runtime dependencies of the package. */
 const IN_THE_PAGE = ['preact', '@preact/signals', '@preact/signals-core', 'uplot'];
 
 function packageJson(directory: string): { version: string; license: string; dependencies: Record<string, string> } {
@@ -20,7 +23,7 @@ function noticeOf(name: string): string {
   return `==== ${name} ${version} (${license})\n\n${texts.join('\n\n')}\n`;
 }
 
-/** Returns one file for all dependencies, because the library for programs has copies of them. */
+/** Returns THIRD-PARTY-LICENSES.txt. It covers all dependencies, because the library bundle contains copies of them. */
 export function licenses(): BuiltFile {
   const names = [...Object.keys(packageJson(PROJECT).dependencies), ...IN_THE_PAGE].sort();
   return { name: 'THIRD-PARTY-LICENSES.txt', text: names.map(noticeOf).join('\n') };

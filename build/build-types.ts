@@ -1,7 +1,7 @@
 /**
- * The type declarations of the package, in dist/types: those of src/embedded/package-entry.ts and of the subpaths, and
- * of all that they import. An export that is not meant for users has the tag `@internal`, if it names the server's
- * types.
+ * Builds the package's type declarations in dist/types, for src/embedded/package-entry.ts, the subpath exports and
+ * everything that they import. A non-public export that refers to the server's internal types must be tagged
+ * `@internal`.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
@@ -12,8 +12,9 @@ import type { BuiltFile } from './build.ts';
 const EMBEDDED = join(import.meta.dirname, '../src/embedded');
 
 /**
- * Returns the files, with names from dist/. Throws if an export has no written type, or if the declarations would lead
- * out of src/embedded. TypeScript wants a set of files for `import`, and another one for `require`.
+ * Returns the declaration files, with names relative to dist/. There are two copies, because TypeScript needs separate
+ * files for `import` and `require`. Throws if an export lacks an explicit type annotation, or if a declaration imports
+ * a file outside src/embedded.
  */
 export function declarations(): BuiltFile[] {
   const subpaths = globSync('*.d.ts', { cwd: join(EMBEDDED, 'exports') }).map((name) => `exports/${name}`);

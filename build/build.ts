@@ -1,10 +1,10 @@
 /**
- * The server in a few dozen files instead of hundreds: each thread loads most of its modules, one by one, and that is
- * most of what a start costs.
+ * Bundles the server into a few dozen files instead of hundreds. Every thread loads most of the modules one by one,
+ * which would otherwise dominate the startup time.
  *
- * `npm run build` writes it into dist/, which the package ships; `npm start` and the tests use a bundle that is made
- * the same way (cached-build.ts). Modules keep their place relative to each other: a thread's entry is found from the
- * chunk that starts it.
+ * `npm run build` writes the bundle to dist/, which the package ships. `npm start` and the tests use a bundle that is
+ * built the same way (cached-build.ts). The relative directory layout is preserved, because a chunk that starts a
+ * thread locates the thread's entry point by a relative path.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,8 +17,9 @@ import { BUILTINS_AT_RUN_TIME, minifyOptions, OPTIMIZATION, TARGET } from './bun
 
 const PROJECT = join(import.meta.dirname, '..');
 /**
- * What is started by its path: the program, and a file for each kind of thread. Each group is bundled by itself.
- * Entries that share code cut it into many small files, and each file costs each thread a millisecond at the start.
+ * The entry points: the main program and one file per kind of thread. Each group is bundled separately, because code
+ * shared between entry points is split into many small chunks, and each chunk adds a millisecond to each thread's
+ * startup.
  */
 const ENTRIES = [
   ['src/main', 'workers/data-tools'],
@@ -32,8 +33,8 @@ const ENTRIES = [
 ];
 
 /**
- * By entry: modules that every server imports on demand. They share one file with all that they import, so that
- * features which are off do not cut it into pieces.
+ * Per entry point, the dynamically imported modules that every server loads. They go into one chunk together with their
+ * imports, so that disabled features do not split this code into many chunks.
  */
 const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
   'src/main': /[\\/](features[\\/]list|main[\\/]acceptor|start-options|replication-main)\.ts$/,
@@ -41,14 +42,14 @@ const ALWAYS_LOADED: Readonly<Record<string, RegExp>> = {
 };
 
 /**
- * What an entry needs before it has started the first worker, or when it is the client program. It must not wait for
- * the large file.
+ * Modules that an entry point needs before it starts the first worker, or when it runs as the command-line client. They
+ * get their own chunk, so that they are available without loading the large core chunk.
  */
 const EARLY = /[\\/](env[\\/][a-z-]+|supervisor|worker-count|settings-parser)\.ts$/;
 
 /**
- * Features import `<name>-main.ts` only on the main thread, and `<name>-worker.ts` only on workers. Other threads need
- * neither.
+ * Returns a plugin that omits feature modules that this entry point's thread never loads. Features import
+ * `<name>-main.ts` only on the main thread and `<name>-worker.ts` only on workers; other threads import neither.
  */
 function withoutOtherThreads(entry: string): Plugin {
   const own = { 'src/main': '-main.ts', 'workers/shard': '-worker.ts' }[entry];
@@ -61,12 +62,12 @@ function withoutOtherThreads(entry: string): Plugin {
 }
 
 export interface BuiltFile {
-  /** From the bundle's directory, with `/`. */
+  /** Path relative to the bundle directory, with `/` as the separator. */
   readonly name: string;
   readonly text: string;
 }
 
-/** The files of the bundle, in the same order for the same sources. */
+/** Bundles the server and the dashboard. The order of the returned files is deterministic. */
 export async function bundle(): Promise<BuiltFile[]> {
   const server = await Promise.all(ENTRIES.map(bundleEntries));
   const page = (await buildPage()).map(({ name, text }) => ({ name: `dashboard/${name}`, text }));
@@ -88,7 +89,7 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
   const { output } = await build.generate({
     format: 'esm',
     entryFileNames: '[name].js',
-    // modules name the threads' entries from where they lie themselves
+    // Chunks are placed two levels deep, because modules locate thread entry points relative to their own path.
     chunkFileNames: 'src/server/[name]-[hash].js',
     codeSplitting: { groups: groupsOf(entries[0]) },
     minify: minifyOptions('one line'),
@@ -98,7 +99,7 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
 }
 
 function groupsOf(entry: string) {
-  // The tasks come first, so that they keep what they share with the list, which is rarely loaded.
+  // The tasks group has priority, so that modules shared with the rarely loaded feature list go into the tasks chunk.
   if (entry === 'workers/background')
     return [
       { name: 'tasks', test: /[\\/](background-save|type-list)\.ts$/, priority: 1 },
@@ -122,7 +123,7 @@ export function writeBundle(directory: string, files: readonly BuiltFile[]): voi
   }
 }
 
-/** Nothing of an earlier build stays, and a build that fails leaves that one alone. */
+/** Builds the package and replaces `directory` with the result. If the build fails, the previous contents remain. */
 async function build(directory: string): Promise<void> {
   const files = [...(await bundle()), ...(await bundleForPrograms()), ...declarations(), licenses()];
   const making = `${directory}.${process.pid}`;

@@ -1,18 +1,19 @@
-/** What the bundles of the program (build.ts) and of the library (build-library.ts) have in common. */
+/** Bundler options shared by the server bundle (build.ts) and the library bundle (build-library.ts). */
 import type { InputOptions, OutputOptions, Plugin } from 'rolldown';
 
-/** The oldest version that package.json promises. */
+/** The oldest Node.js version that package.json declares as supported. */
 export const TARGET = 'node22.12';
 
 /**
- * V8 loads an imported constant from memory at each use, but a literal is an immediate in compiled code. So exported
- * constants are replaced by their values. Each pass resolves one more level of constants that are made from others.
+ * Inlines exported constants. V8 loads an imported constant from memory at each use, whereas a literal becomes an
+ * immediate operand. Each pass resolves one more level of constants that are derived from other constants.
  */
 export const OPTIMIZATION: InputOptions['optimization'] = { inlineConst: { mode: 'all', pass: 4 } };
 
 /**
- * Functions and classes keep their names, so that a stack trace can be read without a source map. The code is ASCII,
- * because V8 keeps a text with a single other character in twice the memory, in each thread.
+ * Returns the minifier options. Function and class names are preserved, so that stack traces are readable without a
+ * source map. The output is ASCII only, because a single other character can make V8 store the source with two bytes
+ * per character, in every thread.
  */
 export function minifyOptions(layout: 'one line' | 'short lines'): OutputOptions['minify'] {
   return {
@@ -25,9 +26,9 @@ export function minifyOptions(layout: 'one line' | 'short lines'): OutputOptions
 const BUILTIN = '\0builtin:';
 
 /**
- * Takes the modules of Node.js with `process.getBuiltinModule`. An `import` would read all their exports in each
- * thread, also those that Node.js loads only on demand (Web Crypto, fs/promises, WebSocket). A `require` would fail
- * when a program is bundled into an ES module.
+ * Plugin that loads Node.js built-ins with `process.getBuiltinModule`. An `import` would evaluate all their exports in
+ * every thread, including those that Node.js loads lazily (Web Crypto, fs/promises, WebSocket). A `require` would fail
+ * when an application is bundled into an ES module.
  */
 export const BUILTINS_AT_RUN_TIME: Plugin = {
   name: 'builtins at run time',
@@ -38,7 +39,7 @@ export const BUILTINS_AT_RUN_TIME: Plugin = {
   load(id) {
     if (!id.startsWith(BUILTIN)) return null;
     const name = id.slice(BUILTIN.length);
-    // The bundler drops a pure call whose result nothing imports.
+    // Wrap each export in a pure call, so that the bundler removes the exports that nothing imports.
     const members = Object.keys(process.getBuiltinModule(name)!).map(
       (key) => `export const ${key} = /* @__PURE__ */ (() => builtin$.${key})();`,
     );

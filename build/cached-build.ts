@@ -1,12 +1,12 @@
 /**
- * Builds on demand, for a clone: `npm start`, `npx skein`, tests and benchmarks all run the bundle that the package
- * has.
+ * On-demand builds for a clone of the repository, so that `npm start`, `npx skein`, tests and benchmarks all run the
+ * same bundle that the package ships.
  *
- * A build lies in a directory that is named after the contents of its sources. So it is never stale, and a server that
- * loads a thread's code hours after its start still finds the code of its own version.
+ * Each build is stored in a directory named after a hash of its sources. A build is therefore never stale, and a server
+ * that loads a thread's code hours after startup still finds the code of its own version.
  *
- * `node build/cached-build.ts` prints the path of the server's entry, and keeps that build for as long as the parent
- * process lives.
+ * `node build/cached-build.ts` prints the path of the server's entry point and protects that build from cleanup while
+ * the parent process is running.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -24,18 +24,19 @@ import {
 import { join } from 'node:path';
 
 const PROJECT = join(import.meta.dirname, '..');
-/** Under node_modules, so that a bundle finds the dependencies. */
+/** The cache directory. It is under node_modules, so that a bundle can resolve its dependencies. */
 const HOME = join(PROJECT, 'node_modules/.cache/skein-builds');
 const KEPT_MS = 24 * 3600 * 1000;
-/** An empty file with this prefix and a process id says that the process runs the build. */
+/** Name prefix of the empty marker files `used-by-<pid>`, which record the processes that are running a build. */
 const USED_BY = 'used-by-';
 
 /** The patterns of all files that a bundle depends on. */
 export const SOURCES = ['{build,native-free-shm,src,workers}/**/!(*.md)', '{package,package-lock,tsconfig}.json'];
 
 /**
- * Returns the directory with the build of the files that match `inputs`. If there is none, `make` fills an empty
- * directory first. Several processes may call this at once. Throws what `make` throws, and then leaves nothing behind.
+ * Returns the cache directory for the current contents of the files that match `inputs`. On a cache miss, first calls
+ * `make` to fill an empty directory. Safe to call from several processes concurrently. If `make` throws, removes the
+ * partial build and rethrows.
  */
 export async function cachedBuild(
   name: string,
@@ -53,10 +54,10 @@ export async function cachedBuild(
     mkdirSync(making, { recursive: true });
     try {
       await make(making);
-      // A file that has changed meanwhile may be in the build, which then has the wrong name.
+      // Discard the build if a source changed meanwhile, because its contents may no longer match the hash in its name.
       if (digestsOf(inputs).times === before.times) renameSync(making, directory);
     } catch (error) {
-      // If the build is there, another process has been faster.
+      // Ignore the error if another process has completed the same build first.
       if (!existsSync(directory)) throw error;
     } finally {
       rmSync(making, { recursive: true, force: true });
@@ -65,7 +66,9 @@ export async function cachedBuild(
   }
 }
 
-/** Returns the path of the entry of the server's bundle. `onBuild` is called if it has to be built first. */
+/**
+ * Returns the path of the server bundle's entry point. On a cache miss, calls `onBuild` and builds the bundle first.
+ */
 export async function bundleServer(onBuild = (): void => {}): Promise<string> {
   const directory = await cachedBuild('server', SOURCES, async (making) => {
     onBuild();
@@ -84,7 +87,7 @@ export async function bundleLibrary(): Promise<string> {
   return join(directory, 'library/index.cjs');
 }
 
-/** Returns digests of the files' contents, and of the times of their last changes. */
+/** Returns one digest of the files' contents and one of their modification times. */
 function digestsOf(inputs: readonly string[]): { contents: string; times: string } {
   const [contents, times] = [createHash('sha256'), createHash('sha256')];
   for (const name of globSync(inputs, { cwd: PROJECT, exclude: ['**/node_modules'] }).sort()) {
@@ -97,7 +100,10 @@ function digestsOf(inputs: readonly string[]): { contents: string; times: string
   return { contents: contents.digest('hex').slice(0, 16), times: times.digest('hex') };
 }
 
-/** A user who may not write to the clone can still run a build that is there. */
+/**
+ * Runs `write` and ignores permission errors, so that a user with read-only access to the clone can run an existing
+ * build.
+ */
 function unlessReadOnly(write: () => void): void {
   try {
     write();

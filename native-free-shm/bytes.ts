@@ -7,26 +7,34 @@
 import { isArrayBuffer } from 'node:util/types';
 import { newPooledBuffer } from './system-room.ts';
 
-/** A longer private buffer holds one request or reply, and a cached view must not keep it alive. */
+/**
+ * Size above which a private buffer is assumed to contain a single request or reply. A cached view must not keep such a
+ * buffer alive.
+ */
 export const LONG_BUFFER_BYTES = 2 ** 20;
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0));
-/** The caches of this thread that have seen a long buffer since `forgetLongViews`. */
+/** This thread's view caches that have cached a long private buffer since the last `forgetLongViews`. */
 const withLongViews = new Set<LastView>();
-/** Threads that never call `forgetLongViews` must not gather caches without end. */
+/**
+ * Size limit of `withLongViews`, which would otherwise grow without bound in threads that never call `forgetLongViews`.
+ */
 const MAX_WITH_LONG_VIEWS = 1024;
 
-/** Empties the caches that may refer to a long private buffer, so that it can be collected. */
+/** Clears the view caches that may refer to a long private buffer, so that the buffer can be garbage collected. */
 export function forgetLongViews(): void {
   for (const cache of withLongViews) cache.forget();
   withLongViews.clear();
 }
 
-/** A script has keys and values in its arguments, in the digits of numbers, and in the shard itself. */
+/**
+ * The number of views per cache. A script alternates between several buffers: its arguments, formatted numbers and the
+ * shard's memory.
+ */
 const KEPT_VIEWS = 4;
 
 /**
- * Caches the DataViews of the last few buffers, for example those of keys and values. Creating a view costs more than
- * it saves for one key.
+ * Caches the DataViews of the last few buffers, for example of those that contain keys and values. Creating a new view
+ * for each key would cost more than using the view saves.
  */
 export class LastView {
   private bytes: Uint8Array | null = null;
@@ -69,11 +77,11 @@ export class LastView {
   }
 }
 
-/** Shorter copies go byte by byte, longer ones use Buffer.copy. */
+/** `copyByView` copies byte by byte below MIN_VIEW_COPY bytes. Above MAX_VIEW_COPY, callers use Buffer.copy. */
 const MIN_VIEW_COPY = 8;
 export const MAX_VIEW_COPY = 256;
 
-/** Copies up to MAX_VIEW_COPY bytes, eight at a time; the last eight overlap those before them. */
+/** Copies up to MAX_VIEW_COPY bytes, eight at a time. The final 8-byte word may overlap the previous word. */
 export function copyByView(dst: DataView, dstStart: number, src: DataView, srcStart: number, length: number): void {
   if (length < MIN_VIEW_COPY) {
     for (let i = 0; i < length; i++) dst.setUint8(dstStart + i, src.getUint8(srcStart + i));
@@ -95,16 +103,17 @@ export function equalByView(a: DataView, aStart: number, b: DataView, bStart: nu
 const COPY_LOOP_LIMIT = 48;
 const COMPARE_LOOP_LIMIT = 128;
 
-/** Up to this length, mostly the end mark of a list, a loop is faster than a call. */
+/** Up to this length, a loop is faster than calling Buffer.copy. Such short moves are mostly a list's end marker. */
 const MOVE_LOOP_LIMIT = 16;
-/** Up to this length one call is faster than two. */
+/** Up to this length, one direct Buffer.copy is faster than two copies through the bounce buffer. */
 const MOVE_DIRECT_LIMIT = 256;
 const BOUNCE_BYTES = 16 * 1024;
 let bounce: Buffer | undefined;
 
 /**
- * Moves buf[start, end) to `to`. The ranges may overlap. From shared to shared memory, V8 copies byte by byte unless
- * both ranges have the same alignment. So longer ranges pass through a private buffer, which is much faster.
+ * Moves buf[start, end) to offset `to`, like memmove: the ranges may overlap. Within shared memory, V8 copies byte by
+ * byte unless both ranges have the same alignment, so medium-sized ranges go through a private bounce buffer, which is
+ * much faster.
  */
 export function moveWithin(buf: Buffer, to: number, start: number, end: number): void {
   const length = end - start;
@@ -142,7 +151,10 @@ export function copyInto(dst: Buffer, dstStart: number, src: Buffer, srcStart: n
   for (; i < length; i++) dst[dstStart + i] = src[srcStart + i];
 }
 
-/** Returns a copy of buf[start, end). `Buffer.from` would need a view first. Throws like `newBuffer`. */
+/**
+ * Returns a copy of buf[start, end) without creating the view that `Buffer.from` would need. Throws a RangeError if
+ * there is not enough memory.
+ */
 export function copyOf(buf: Buffer, start: number, end: number): Buffer {
   const copy = newPooledBuffer(end - start);
   copyInto(copy, 0, buf, start, end - start);

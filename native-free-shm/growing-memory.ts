@@ -1,13 +1,14 @@
 /**
- * Shared memory for a table that is rarely full. It is committed from the front, as far as it is used.
+ * Growable shared memory for a table that rarely reaches its capacity. The whole capacity is reserved as address space,
+ * and memory is committed from the start of the range as the table grows.
  *
  *   | Int32: committed bytes | Int32: capacity | … to byte 64 | committed … | reserved … |
  *
- * A write beyond the end of a view vanishes without an error. So no user keeps a view: each access goes through a
- * getter, which notices the growth by any thread (rule "no view is stale").
+ * A write past the end of a typed array is silently ignored. Callers must therefore not cache views: every access goes
+ * through a getter, which detects growth by any thread (rule "no view is stale").
  *
- * Invariant 1: the word of the committed bytes rises after the buffer has grown, and before `reach` returns. So a
- *              thread that learns of an offset through a lock, an atomic word or a message finds it in its views.
+ * Invariant 1: the committed size is updated after the buffer has grown and before `reach` returns. So when a thread
+ * receives an offset through a lock, an atomic word or a message, its views cover that offset.
  */
 import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from './shared-bytes.ts';
 import { raiseWord } from './sync/word-lock.ts';
@@ -16,14 +17,20 @@ import { HEAP_ROOM_BYTES, tableCapacity } from './system-room.ts';
 const COMMITTED = 0;
 const CAPACITY = 1;
 const HEAD_BYTES = 64;
-/** This much is committed from the start. */
+/** The number of bytes that are committed at creation. */
 const FIRST_BYTES = 8 * 1024;
-/** Up to this size a table grows without a check of the free memory. */
+/** Up to this size, a table grows without checking the available memory. */
 const UNCHECKED_BYTES = 2 ** 20;
-/** Up to this size a table may use the room that the data leaves, so a full server still takes clients. */
+/**
+ * Up to this size, a table may grow into the headroom that the data must leave free, so that a server whose memory is
+ * full still accepts clients.
+ */
 const SMALL_BYTES = 64 * 2 ** 20;
 
-/** Reserves zeroed memory for a GrowingMemory. `wantedBytes` is below 2 GiB; under `ulimit -v` it may get less. */
+/**
+ * Reserves zeroed memory for a GrowingMemory. `wantedBytes` must be below 2 GiB. Under `ulimit -v` the capacity may be
+ * smaller than requested.
+ */
 export function createGrowingMemory(wantedBytes: number): SharedArrayBuffer {
   const capacityBytes = tableCapacity(wantedBytes);
   const bytes = Math.min(capacityBytes, FIRST_BYTES);
@@ -32,7 +39,10 @@ export function createGrowingMemory(wantedBytes: number): SharedArrayBuffer {
   return memory;
 }
 
-/** One thread's access. Call `reach` before the first use of an offset, and get the views after that. */
+/**
+ * One thread's access to memory from `createGrowingMemory`. Call `reach` before the first use of an offset, and read
+ * the view getters after that call.
+ */
 export class GrowingMemory {
   readonly capacityBytes: number;
   private readonly memory: SharedArrayBuffer;
@@ -64,7 +74,10 @@ export class GrowingMemory {
     return this.doubleView;
   }
 
-  /** Commits the bytes before `end`. Returns false if they exceed the capacity, or if the system refuses. */
+  /**
+   * Ensures that the bytes before offset `end` are committed. Returns false if `end` exceeds the capacity or the OS
+   * cannot commit the memory.
+   */
   reach(end: number): boolean {
     return end <= this.head[COMMITTED] || this.grow(end);
   }

@@ -1,14 +1,18 @@
 /**
- * Shares of a thread's JavaScript heap for what clients can make grow. A full heap ends the process, so such state is
- * reserved here before it is allocated. The shares follow the heap limit (--max-old-space-size).
+ * Quotas of a thread's JavaScript heap for state whose size clients control. Running out of heap terminates the
+ * process, so such state is charged to a quota before it is allocated. The quotas scale with the heap limit
+ * (--max-old-space-size).
  */
 import { getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
 
 const MIB = 2 ** 20;
-/** V8 reports a limit that includes the young generation, which has up to this size and cannot hold lasting objects. */
+/**
+ * Maximum size of the young generation. V8 includes it in the reported heap limit, but it cannot store long-lived
+ * objects.
+ */
 const YOUNG_GENERATION_BYTES = (resourceLimits.maxYoungGenerationSizeMb ?? 192) * MIB;
-/** A larger heap gives no larger shares, because a Map holds at most 2^24 entries. */
+/** Cap on the heap size from which the quotas are derived, because a Map holds at most 2^24 entries. */
 const MAX_HEAP_BYTES = 8192 * MIB;
 
 function oldGenerationBytes(): number {
@@ -18,34 +22,41 @@ function oldGenerationBytes(): number {
 
 const heapBytes = oldGenerationBytes();
 
-/** Bytes for each purpose. The rest of the heap is for the server itself. */
+/** The heap quota for each purpose, in bytes. The rest of the heap is left to the server itself. */
 export const HEAP_SHARE = {
   /** Subscriptions, tracked prefixes, watched keys and queued commands. */
   clientState: heapBytes / 4,
   trackedKeys: heapBytes / 8,
-  /** What one command or one HTTP body needs while it runs. */
+  /** Temporary memory for executing one command or processing one HTTP body. */
   request: heapBytes / 4,
-  /** What one command of a master, a journal or a log needs. It exceeds `request`, so an equal heap always suffices. */
+  /**
+   * Temporary memory for applying one command from a master, a journal or a log. It exceeds `request`, so a command
+   * that was accepted from a client can always be applied with the same heap size.
+   */
   record: heapBytes / 2,
   httpRequests: heapBytes / 32,
-  /** Waiting HTTP requests of clients that have not logged in. They must not use up the share of those that have. */
+  /**
+   * Pending HTTP requests of unauthenticated clients. The quota is separate, so that they cannot exhaust the quota of
+   * authenticated clients.
+   */
   anonymousHttpRequests: heapBytes / 64,
   users: heapBytes / 16,
-  /** The parsed definitions of indexes, which each thread keeps. */
+  /** The parsed index definitions, of which each thread keeps a copy. */
   definitions: heapBytes / 16,
   /**
-   * A script may fill the heap up to this size, counting all that is on it. Its largest table or string can exist twice
-   * for a moment.
+   * Limit on the total heap usage while a script runs, including objects that are not the script's. It leaves space for
+   * a temporary second copy of the script's largest table or string.
    */
   scripts: heapBytes * 0.4,
 } as const;
 
 /**
- * Accounts up to this size may use the last quarter of a budget, so a few greedy clients cannot lock out the others.
+ * Only accounts up to this size may use the last quarter of a budget, so that a few heavy clients cannot starve all
+ * other clients.
  */
 const SMALL_ACCOUNT_BYTES = 64 * 1024;
 
-/** A share that the clients of one thread use together. */
+/** A heap quota that is shared by all clients of one thread. */
 export class HeapBudget {
   readonly maxBytes: number;
   usedBytes = 0;
@@ -55,7 +66,7 @@ export class HeapBudget {
   }
 }
 
-/** What one client has reserved of a budget. It can get at most half. */
+/** Tracks the bytes that one client has reserved from a HeapBudget. A client can reserve at most half of the budget. */
 export class HeapAccount {
   bytes = 0;
   private budget: HeapBudget;
@@ -64,7 +75,10 @@ export class HeapAccount {
     this.budget = budget;
   }
 
-  /** Returns false, and reserves nothing, if the client or all clients together would have too much. */
+  /**
+   * Reserves `bytes` for this client. Returns false, and reserves nothing, if that would exceed the per-client or the
+   * shared limit.
+   */
   reserve(bytes: number): boolean {
     const { budget } = this;
     const own = this.bytes + bytes;
@@ -75,7 +89,10 @@ export class HeapAccount {
     return true;
   }
 
-  /** Moves what is reserved to another budget, even if that is full: the memory is in use already. */
+  /**
+   * Transfers this account's reservation to another budget. Succeeds even if that budget is full, because the memory is
+   * already allocated.
+   */
   moveTo(budget: HeapBudget): void {
     this.budget.usedBytes -= this.bytes;
     budget.usedBytes += this.bytes;

@@ -23,7 +23,7 @@ import { HalfSipHash } from './tables/half-siphash.ts';
 import { BUCKET_FIELDS, HashTable, ROOT_FIELDS } from './tables/hash-table.ts';
 import { TREE_ROOT_FIELDS } from './tables/tree-nodes.ts';
 
-/** Increment when bytes in shared memory change their meaning. */
+/** Increment this version whenever the meaning of existing bytes in shared memory changes. */
 const LAYOUT_VERSION = 3;
 
 const KEY_BYTES = 16;
@@ -32,7 +32,10 @@ const ENTRY_HEADER_BYTES_WITH_EXPIRY = 28;
 const SHORT_HEADER_BYTES = 12;
 const SHORT_HEADER_BYTES_WITH_EXPIRY = 20;
 const HEAP_NODE_BYTES = 12;
-/** Start of one whole level of the table; the index is largest in the middle of a level. */
+/**
+ * The key count at which a level (one doubling) of the linear hash table begins. The index size per key peaks in the
+ * middle of a level.
+ */
 const LEVEL_START = 9 * 2 ** 14;
 
 function table(unit: string, fields: readonly LayoutField[]): string {

@@ -1,24 +1,34 @@
 /**
- * Memory that threads share, and how it is taken from the system.
+ * Allocation of shared memory from the OS. Memory is in one of three states:
  *
- *   reserved    address space only. It costs nothing, except under `ulimit -v`
- *   committed   may be written. Windows and `ulimit -d` count it from now on, and may refuse it
- *   resident    has been written
+ *   reserved    address space only, which is free except under `ulimit -v`
+ *   committed   writable; Windows and `ulimit -d` count it from now on, so committing can fail
+ *   resident    has been written, and so is backed by physical memory
  *
- * Large buffers are growable ones, also if they never grow. Others come from the C library, which keeps the pages of
- * collected buffers, and whose mappings count when the process starts another. Views that follow the length of a
- * growable buffer are forty times as slow, so each view of shared memory has an explicit length.
+ * Large buffers are created as growable SharedArrayBuffers even if they never grow. Fixed-size buffers come from libc's
+ * allocator, which retains the pages of garbage-collected buffers, and whose mappings are counted when the process
+ * spawns a child. Length-tracking views of a growable buffer are forty times slower, so every view of shared memory is
+ * created with an explicit length.
  */
 import { performance } from 'node:perf_hooks';
 import { canCommit, isGranted } from './system-room.ts';
 
-/** Smaller buffers are cleared in no time, so they are allocated as usual. */
+/** Buffers below this size are allocated as fixed-size buffers, because zeroing them takes negligible time. */
 const MIN_BYTES = 100 * 1024;
-/** Without a gap Linux joins adjacent buffers, and may put a huge page over several small ones. */
+/**
+ * Extra address space reserved after each buffer. Without a gap, Linux merges adjacent mappings and may back several
+ * small buffers with one huge page.
+ */
 const GAP_BYTES = 64 * 1024;
-/** Growing data leaves this much free for heaps, buffers, small tables, and the thread that saves. */
+/**
+ * Memory that must remain available when the data grows, for JavaScript heaps, buffers, small tables and the snapshot
+ * thread.
+ */
 export const PROCESS_ROOM_BYTES = 256 * 2 ** 20;
-/** A refusal costs system calls, and commands may ask all the time. */
+/**
+ * After a failed commit, further attempts on the same buffer fail immediately for this long. Each attempt costs system
+ * calls, and every command might trigger one.
+ */
 const ASK_AGAIN_MS = 100;
 
 const refusedAtMs = new WeakMap<SharedArrayBuffer, number>();
@@ -28,21 +38,21 @@ export function sparseBytes(bytes: number): SharedArrayBuffer {
   return bytes < MIN_BYTES ? new SharedArrayBuffer(bytes) : reserveBytes(bytes, bytes);
 }
 
-/** Reserves `maxBytes`, and commits the first `bytes`. Throws a RangeError if the system refuses. */
+/** Reserves address space for `maxBytes` and commits the first `bytes`. Throws a RangeError if the OS denies either. */
 export function reserveBytes(maxBytes: number, bytes: number): SharedArrayBuffer {
   return new SharedArrayBuffer(bytes, { maxByteLength: maxBytes + GAP_BYTES });
 }
 
 /**
- * Commits the first `bytes` of a buffer from `reserveBytes`. Returns false if the system refuses, or if less than
- * `roomBytes` would be left for the rest of the process. Any thread may call it at any time.
+ * Commits the first `bytes` of a buffer from `reserveBytes`. Returns false if the OS denies the memory, or if less than
+ * `headroomBytes` would remain for the rest of the process. Any thread may call it at any time.
  */
 export function commitBytes(buffer: SharedArrayBuffer, bytes: number, roomBytes: number): boolean {
   const addedBytes = bytes - buffer.byteLength;
   if (addedBytes <= 0) return true;
   if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + ASK_AGAIN_MS) return false;
   if (roomBytes === 0 || canCommit(addedBytes + roomBytes)) isGranted(() => buffer.grow(bytes));
-  // `grow` also fails if another thread has grown the buffer further.
+  // Check the length instead of the result: `grow` also fails if another thread has already grown the buffer further.
   if (buffer.byteLength >= bytes) return true;
   refusedAtMs.set(buffer, performance.now());
   return false;

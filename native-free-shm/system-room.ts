@@ -1,30 +1,39 @@
 /**
- * How much more memory the system would give this process. Linux refuses under `ulimit` and with strict accounting, and
- * Windows when memory and page file are promised away. Other systems grant everything.
+ * Determines how much more memory the OS would grant this process. Allocations fail on Linux under `ulimit` or with
+ * strict overcommit accounting, and on Windows at the commit limit (RAM plus page file). Other systems always
+ * overcommit.
  */
 import { readFileSync } from 'node:fs';
 
 const MIB = 2 ** 20;
-/** The address space of Node.js with two workers, the journal thread and the one that saves. */
+/** Address space that Node.js itself uses with two workers, the journal thread and the snapshot thread. */
 const RUNTIME_ADDRESS_BYTES = 2816 * MIB;
 const MIN_OWN_ADDRESS_BYTES = 256 * MIB;
-/** It holds what an arena sets aside. */
+/** Minimum capacity of a table: enough for the pages that an arena sets aside. */
 const MIN_TABLE_BYTES = 8 * MIB;
-/** Asking takes little time beside filling a buffer of this length. */
+/**
+ * Allocations below this size are not checked. From this size on, the check is cheap compared with filling the buffer.
+ */
 const MIN_ASKED_BYTES = 8 * MIB;
-/** V8 ends the process if its heap cannot grow. This much stays free for the heap and for short buffers. */
+/**
+ * Memory that is kept available for the JavaScript heap and small buffers, because V8 aborts the process if its heap
+ * cannot grow.
+ */
 export const HEAP_ROOM_BYTES = 64 * MIB;
 
 let addressLimit: number | undefined;
 
-/** Returns the part of a limit of `ulimit -v` that shared memory and further threads have. */
+/**
+ * Returns how many bytes of a `ulimit -v` limit remain for shared memory and additional threads after Node.js's own
+ * needs.
+ */
 export function ownAddressBytes(limitBytes: number): number {
   return Math.max(limitBytes - RUNTIME_ADDRESS_BYTES, MIN_OWN_ADDRESS_BYTES);
 }
 
 /**
- * Returns the address space for each of `count` tables that are rarely full: `wantedBytes`, or under `ulimit -v`
- * perhaps a smaller power of two.
+ * Returns the address space to reserve for each of `count` growable tables: `wantedBytes`, or a smaller power of two if
+ * `ulimit -v` requires it.
  */
 export function tableCapacity(wantedBytes: number, count = 1): number {
   addressLimit ??= processLimit('address space');
@@ -32,21 +41,21 @@ export function tableCapacity(wantedBytes: number, count = 1): number {
   return Math.min(wantedBytes, Math.max(bytes, MIN_TABLE_BYTES));
 }
 
-/** Returns true if the system would commit `bytes` more now. No page becomes resident for the answer. */
+/** Returns true if the OS would currently commit `bytes` more. The check makes no page resident. */
 export function canCommit(bytes: number): boolean {
   return process.platform === 'win32' ? tryToCommit(bytes) : bytes <= commitRoom();
 }
 
 /**
- * Returns a buffer of this thread with undefined contents, for a length that a client chooses. Throws a RangeError if
- * the system has no room for it. That must be found out first: Node.js ends a worker in which an allocation fails.
+ * Allocates an uninitialized thread-private buffer whose length is controlled by a client. Throws a RangeError if there
+ * is not enough memory. The check comes first, because Node.js terminates a worker thread in which an allocation fails.
  */
 export function newBuffer(bytes: number): Buffer<ArrayBuffer> {
   requireRoom(bytes);
   return Buffer.allocUnsafeSlow(bytes);
 }
 
-/** Works like `newBuffer`, but takes a short buffer from the pool of Node.js, as `Buffer.allocUnsafe` does. */
+/** Like `newBuffer`, but allocates small buffers from Node.js's buffer pool, as `Buffer.allocUnsafe` does. */
 export function newPooledBuffer(bytes: number): Buffer<ArrayBuffer> {
   requireRoom(bytes);
   return Buffer.allocUnsafe(bytes);
@@ -64,23 +73,35 @@ export function joinBuffers(parts: readonly Uint8Array[], totalBytes?: number): 
   return Buffer.concat(parts, totalBytes);
 }
 
-/** Throws the RangeError of a failed allocation unless the system has room for `bytes` more. */
+/**
+ * Throws the same RangeError as a failed allocation unless `bytes` more can be allocated. Sizes below 8 MiB are not
+ * checked.
+ */
 export function requireRoom(bytes: number): void {
   if (bytes >= MIN_ASKED_BYTES && !hasRoomForBuffers(bytes)) throw new RangeError('Array buffer allocation failed');
 }
 
-/** Works like `requireRoom` for a list of buffers that are too short to be checked singly. It asks once per 8 MiB. */
+/**
+ * Like `requireMemory`, for a growing list of buffers that are too small to be checked individually. Checks once per 8
+ * MiB of growth. `heldBytes` is the list's current size.
+ */
 export function requireRoomToGrow(heldBytes: number, addedBytes: number): void {
   if ((heldBytes % MIN_ASKED_BYTES) + addedBytes >= MIN_ASKED_BYTES) requireRoom(Math.max(addedBytes, MIN_ASKED_BYTES));
 }
 
-/** Returns true if this thread may allocate buffers of `bytes` in all now. It promises nothing for later. */
+/**
+ * Returns true if this thread can currently allocate buffers totalling `bytes`. Nothing is reserved, so a later
+ * allocation may still fail.
+ */
 export function hasRoomForBuffers(bytes: number): boolean {
   const neededBytes = bytes + HEAP_ROOM_BYTES;
   return bytes < MIN_ASKED_BYTES || (canCommit(neededBytes) && neededBytes <= addressRoom());
 }
 
-/** Returns the bytes that Linux would still commit, or Infinity if it has no limit or this is another system. */
+/**
+ * Returns how many more bytes Linux would commit under `ulimit -d` and strict overcommit accounting. Returns Infinity
+ * if there is no limit, and on other systems.
+ */
 export function commitRoom(): number {
   const underLimit = roomUnder('data size', 'VmData');
   if (!procText('sys/vm/overcommit_memory').startsWith('2')) return underLimit;
@@ -109,25 +130,29 @@ function bytesIn(text: string, field: string): number {
 
 function procText(path: string): string {
   try {
-    // With any other encoding Node.js allocates 16 KiB of buffers per file, just when memory may be short.
+    // Read as UTF-8: with any other encoding Node.js allocates 16 KiB of buffers per file, just when memory may be low.
     return readFileSync(`/proc/${path}`, 'utf8');
   } catch {
-    // Only Linux has these files. Without them the system itself still refuses what it does not have.
+    // /proc exists only on Linux. Without it no limit is detected, and the OS itself fails an allocation that it cannot
+    // satisfy.
     return '';
   }
 }
 
-/** Commits `bytes` for a moment. V8 then collects garbage, so this is only for a system that cannot be asked. */
+/**
+ * Tests whether `bytes` can be committed by committing and freeing them. This triggers a garbage collection, so it is
+ * used only where the limit cannot be queried.
+ */
 function tryToCommit(bytes: number): boolean {
   return isGranted(() => {
     const trial = new ArrayBuffer(0, { maxByteLength: bytes });
     trial.resize(bytes);
-    // This frees it at once. Shrinking would write zeros to all its pages.
+    // Detaching frees the buffer immediately. Shrinking it with `resize` would write zeros to all its pages.
     trial.transferToFixedLength(0);
   });
 }
 
-/** Runs an allocation, and returns false if the system has refused it. */
+/** Runs `allocate`. Returns false if it throws a RangeError (out of memory), and rethrows any other error. */
 export function isGranted(allocate: () => void): boolean {
   try {
     allocate();

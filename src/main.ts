@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The entry that stands in redis-server's place. bin/skein.js has checked the version of Node.js. */
+/** The command-line entry point, equivalent to redis-server. bin/skein.js has already checked the Node.js version. */
 import nodeModule from 'node:module';
 import type { Subcommand } from './config/settings-parser.ts';
 import { startWithNotifySocket } from './env/notify-socket.ts';
@@ -7,7 +7,10 @@ import { THREADS_SHARE_FILES } from './env/runtime.ts';
 import { startOver } from './env/start-over.ts';
 
 const dataTools = () => import('../workers/data-tools.ts');
-/** Each loads its program, runs it with the arguments after its name, and returns the exit status. */
+/**
+ * Each function loads a subcommand, runs it with the arguments after the subcommand's name, and returns the exit
+ * status.
+ */
 const SUBCOMMANDS: Record<Subcommand, (args: string[]) => Promise<number>> = {
   cli: async (args) => (await import('./tools/cli/run-cli.ts')).runCli(args),
   check: async (args) => (await dataTools()).runCheck(args),
@@ -17,10 +20,11 @@ const SUBCOMMANDS: Record<Subcommand, (args: string[]) => Promise<number>> = {
   export: async (args) => (await dataTools()).runExport(args),
 };
 
-// Without a listener this signal opens Node's debugger, through which any local user could run code in the process.
+// Ignore SIGUSR1. By default it starts Node.js's debugger, through which any local user could run code in this process.
 process.on('SIGUSR1', () => {});
 const [subcommand, ...words] = process.argv.slice(2);
-// The arguments of these programs can have a password, which `ps` would show to every user of the machine.
+// Overwrite the process title, because these subcommands' arguments may contain a password that `ps` would show to all
+// users.
 if (['cli', 'tune', 'migrate'].includes(subcommand)) process.title = `skein ${subcommand}`;
 if (Object.hasOwn(SUBCOMMANDS, subcommand)) process.exit(await SUBCOMMANDS[subcommand as Subcommand](words));
 if (!THREADS_SHARE_FILES || process.versions.bun !== undefined) {
@@ -32,19 +36,20 @@ if (!THREADS_SHARE_FILES || process.versions.bun !== undefined) {
 const { libcTunables } = await import('./env/libc-tunables.ts');
 const { privateCompileCache } = await import('./env/compile-cache.ts');
 
-// What has to stand in the environment before a process starts. The process goes on under its own id.
-// - The C library keeps little free memory. It asks for huge pages behind the shared memory, unless the server can do
-//   that itself.
-// - The socket of systemd is opened, if there is one.
-// - Compiled code is kept on disk for all threads, and not only for what the first one loads from now on.
+// Some settings must be in the environment when the process starts, so the process re-executes itself (execve, same
+// pid):
+// - GLIBC_TUNABLES makes malloc retain little free memory, and request huge pages for the shared memory unless the
+//   server can request them itself.
+// - The systemd notification socket is opened, if there is one.
+// - NODE_COMPILE_CACHE caches compiled code on disk for all threads, not only for what this thread loads from now on.
 const wanted: Record<string, string> = {};
 const { env } = process;
 if (env['GLIBC_TUNABLES'] === undefined && process.platform === 'linux') wanted['GLIBC_TUNABLES'] = libcTunables();
 const choosesCache = env['NODE_COMPILE_CACHE'] === undefined && env['NODE_DISABLE_COMPILE_CACHE'] === undefined;
 const compileCache = choosesCache ? privateCompileCache(env) : null;
 if (compileCache !== null) wanted['NODE_COMPILE_CACHE'] = compileCache;
-// The C library may remove a variable again, so the process notes that it has started over. The permission model
-// forbids that.
+// libc may remove a variable from the environment, so a separate marker records that the process has re-executed
+// itself. Node.js's permission model can forbid execve.
 const hasStartedOver = env['SKEIN_STARTED_OVER'] === String(process.pid);
 if (typeof process.execve === 'function' && !hasStartedOver && process.permission?.has('child') !== false) {
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
@@ -57,7 +62,8 @@ const { enlargeYoungGeneration } = await import('./env/compiler.ts');
 enlargeYoungGeneration();
 const { findModulesByPath } = await import('./env/source-modules.ts');
 findModulesByPath(import.meta.filename);
-// The process could not start over. The other threads read the variable when they start.
+// Reached with a cache only if the process could not re-execute itself. Enable the cache for this thread; the other
+// threads read the variable when they start.
 if (compileCache !== null) {
   env['NODE_COMPILE_CACHE'] = compileCache;
   nodeModule.enableCompileCache(compileCache);

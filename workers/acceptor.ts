@@ -9,10 +9,13 @@ import { needsHugePagesFromLibc } from '../src/env/huge-pages.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
 import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
 
-/** Returns when the server accepts connections; ends the process if it cannot start. */
+/**
+ * Starts the server with the given command-line arguments, and resolves when it accepts connections. Exits the process
+ * if startup fails.
+ */
 export async function startServer(args: readonly string[]): Promise<void> {
-  // The first worker loads its modules while this thread loads the features, whose settings it needs to read the
-  // arguments.
+  // Start the first worker early, so that it loads its modules in parallel with this thread. This thread must load the
+  // features before it can parse the arguments, because features define settings.
   const first = informationWanted(args) === null ? [startWorkerThread(0)] : [];
   const [{ FEATURES }, { prepareStart, enterBackground }] = await Promise.all([
     import('../src/features/list.ts'),
@@ -24,8 +27,8 @@ export async function startServer(args: readonly string[]): Promise<void> {
   const number = (name: SettingName) => start.values.get(name) as number;
   const length = workerRange({ number }, maxWorkers(number('max-workers'), number('workers'))).min;
   const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
-  // With other flags, V8 rejects the compiled code of Node's own modules. So they change after the workers have loaded,
-  // and before the data.
+  // Changing V8 flags invalidates the code cache of Node.js's built-in modules. So change them after the workers have
+  // loaded their modules, but before the data is loaded.
   void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(
     favourInlining,
   );

@@ -1,6 +1,6 @@
 /**
- * The programs `skein check`, `skein migrate` and `skein export`, and the tasks of their threads
- * (src/tools/check/tool-pool.ts). They share most of their code, and so one file of the bundle.
+ * The entry point for `skein check`, `skein migrate` and `skein export`, and for the tasks of their thread pools
+ * (src/tools/check/tool-pool.ts). They share most of their code, so they are bundled into one file.
  */
 export { runCheck } from '../src/tools/check/check-command.ts';
 export { runFileTask } from '../src/tools/check/file-tasks.ts';

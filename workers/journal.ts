@@ -1,6 +1,6 @@
 /**
- * The journal thread: runs the committer when it is woken, and ends on request. It blocks in fsync, so it has no event
- * loop; it reports to the acceptor by messages (JournalReport).
+ * The journal thread: runs the committer whenever its doorbell rings or the committer's timeout expires, until the stop
+ * flag is set. It blocks in fsync, so it runs no event loop. It reports to the acceptor by messages (JournalReport).
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../native-free-shm/sync/doorbell.ts';
@@ -11,7 +11,7 @@ import { GLOBAL, type JournalMemory } from '../src/storage/journal/journal-memor
 
 export interface JournalThreadData {
   journal: JournalMemory;
-  /** Doorbells by thread number, `stride` Int32 words apart, the first at word `first`. */
+  /** The location of all threads' doorbells: thread t's doorbell is at Int32 word `first + t * stride` of `memory`. */
   doorbells: { memory: SharedArrayBuffer; first: number; stride: number; threads: number };
 }
 

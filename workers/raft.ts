@@ -1,4 +1,4 @@
-/** The Raft thread: logs, elections and links of all regions. See src/features/raft/node/raft-thread.ts. */
+/** The Raft thread: logs, elections and peer connections for all regions. See src/features/raft/node/raft-thread.ts. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { RaftThread } from '../src/features/raft/node/raft-thread.ts';
 import type { RaftThreadData } from '../src/features/raft/node/raft-thread-messages.ts';

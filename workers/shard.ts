@@ -9,7 +9,8 @@ const { WorkerThread } = await import('../src/server/worker/worker-thread.ts');
 const { FEATURES } = await import('../src/features/list.ts');
 const port = parentPort!;
 const takeMessage = () => receiveMessageOnPort(port)?.message;
-// the thread starts before the shared memory exists; the message waits if it comes first
+// The thread starts before the shared memory exists, and receives it in this message. A message that arrives before
+// this listener is added stays queued.
 port.once('message', (start: ThreadStart) =>
   new WorkerThread(FEATURES, processHost, start, port, takeMessage).run(port),
 );

@@ -1,4 +1,6 @@
-/** A sync lane: runs one fsync at a time, so that a group commit can sync several files in parallel. */
+/**
+ * A sync lane: a thread that runs one fsync at a time. Several lanes let a group commit sync several files in parallel.
+ */
 import { workerData } from 'node:worker_threads';
 import { systemFiles } from '../src/env/files.ts';
 import type { JournalMemory } from '../src/storage/journal/journal-memory.ts';

@@ -20,16 +20,16 @@ import type { Form, Result } from './db-api.ts';
 import type { AggregateResult, Coordinates, Double, GroupEntry, HashEntry, Integer, JsonInput, JsonPath, JsonValue, LegacyJsonPath, List, Named, PendingEntry, PendingSummary, Place, Reply, Scored, SearchFields, SearchResult, StreamEntry, Value } from './values/value-types.ts';
 `;
 const RESERVED = /^(function|default|new|in|delete|class)$/;
-/** The type parameter with which a caller names the type of a stored document. */
+/** Matches the type parameter `T`, with which a caller specifies the type of a stored document. */
 const DOCUMENT_TYPE = /\bT\b/;
 
-/** One way to call a method. `head` has its type parameters and its parameters. */
+/** One overload of a method. `head` is the source text of its type parameters and parameter list. */
 export interface Overload {
   readonly head: string;
   readonly result: string;
 }
 
-/** Returns the type of one element of an argument. */
+/** Returns the TypeScript type of an argument, or of one element if the argument is repeatable. */
 function elementType(argument: MethodArgument): string {
   const { type, name, encoding, arguments: inner } = argument;
   if (encoding === 'attributes') return 'object | null';
@@ -45,7 +45,10 @@ function elementType(argument: MethodArgument): string {
   return inner.every(({ token }) => token !== undefined) ? inner.map(({ token }) => `'${token}'`).join(' | ') : 'Value';
 }
 
-/** See `partsOf` in method-words.ts. */
+/**
+ * Returns the TypeScript type of a block argument (a fixed group of values): a tuple or an object. Must match what
+ * `partsOf` in method-words.ts accepts.
+ */
 function blockType(block: MethodArgument): string {
   const parts = block.arguments!.map((one) => `${propertyOf(one)}: ${elementType(one)}`);
   return nameInPair(block) === 1 ? objectType(block) : `readonly [${parts.join(', ')}] | ${objectType(block)}`;
@@ -57,7 +60,10 @@ function objectType({ arguments: inner }: MethodArgument): string {
   return `{ ${parts.join('; ')} }${isPlace ? ' | { member: Value; coordinates: Coordinates }' : ''}`;
 }
 
-/** Only a parameter can be of an interface, because that takes the type parameter `D`. */
+/**
+ * Returns the TypeScript type of a repeatable argument. Only a method parameter (`isParameter`) accepts a value with an
+ * interface type, because that requires the method's type parameter `D`.
+ */
 function listType(argument: MethodArgument, isParameter: boolean): string {
   const element = elementType(argument);
   if (argument.type !== 'block' || isOpenBlock(argument))
@@ -79,7 +85,10 @@ function nameOf({ name }: { name: string }): string {
   return RESERVED.test(word) ? `${word}Name` : word;
 }
 
-/** Returns the ways to write a parameter: as it is, and a list also element by element. */
+/**
+ * Returns the alternative declarations of a parameter: as a single parameter and, for a list, also with its elements as
+ * separate parameters.
+ */
 function formsOf(signature: Signature, parameter: Parameter, isOptional: boolean): string[] {
   const { argument } = parameter;
   const whole = `${nameOf(parameter)}${isOptional ? '?' : ''}: ${typeOf(argument, true)}`;
@@ -97,13 +106,13 @@ function uniqueName({ parameters }: Signature, argument: MethodArgument): string
 }
 
 /**
- * Returns the lists of parameters with which the result has the type for `condition`. `earlier` are the conditions that
- * have precedence.
+ * Returns the parameter lists of the overloads whose result type is selected by `condition`. `earlier` lists the
+ * conditions that take precedence, which these overloads must exclude.
  */
 function parameterLists(signature: Signature, condition: string, earlier: readonly string[]): string[] {
   const { parameters, options } = signature;
   const isByOption = options.has(condition);
-  // The optional parameters that would have selected an earlier type are left out.
+  // Omit the optional parameters that would select the result type of an earlier condition.
   const end = parameters.findIndex(({ name }) => earlier.includes(name) && !options.has(name));
   const shown =
     end < 0
@@ -138,7 +147,10 @@ export function optionsType(signature: Signature): string {
   return fields.length === 0 ? '' : `type ${optionsName(signature)} = { ${fields.join('; ')} };`;
 }
 
-/** Returns the ways to call a method. The last ones serve for arguments that are known only at run time. */
+/**
+ * Builds the TypeScript overloads of a `db` method. `exact` overloads narrow the return type by the arguments;
+ * `general` overloads return the union, for arguments that are known only at run time.
+ */
 export function overloadsOf(signature: Signature): { exact: Overload[]; general: Overload[] } {
   const { results } = signature;
   const overloads = (lists: string[], result: string): Overload[] =>
@@ -204,7 +216,7 @@ function methodType(signature: Signature): string {
   return [...exact, ...general].map(declare).join('');
 }
 
-/** Returns true if only `db.async` has the method. */
+/** Returns true if the command is always a blocking command, so that its method exists only on `db.async`. */
 export function alwaysBlocks({ command }: Signature): boolean {
   return (command.flagBits & FLAG.blocking) !== 0 && !blocksOnRequest(command);
 }

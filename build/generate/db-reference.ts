@@ -32,7 +32,10 @@ function methodEntry(signature: Signature): string[] {
   ];
 }
 
-/** Returns the declarations of a file in src/embedded/db, from the comment that begins with `first`. */
+/**
+ * Returns the source of a file in src/embedded/db as a Markdown code block, starting at the multi-line doc comment that
+ * begins with `first`. Throws if there is no such comment.
+ */
 function declarations(file: string, first: string): string {
   const text = readFileSync(new URL(`../../src/embedded/db/${file}`, import.meta.url), 'utf8');
   const start = text.indexOf(`/**\n * ${first}`);

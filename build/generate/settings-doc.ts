@@ -21,7 +21,7 @@ const PREAMBLE = `# skein.conf: all settings of Skein with their defaults.
 function wrapComment(text: string): string {
   const lines: string[] = [];
   let line = '#';
-  // A phrase such as "0 = never" stays on one line.
+  // Split at spaces, except around "=", so that a phrase such as "0 = never" stays on one line.
   for (const word of text.split(/(?<! =) (?!=)/)) {
     if (line.length + 1 + word.length > WIDTH) {
       lines.push(line);
@@ -33,7 +33,7 @@ function wrapComment(text: string): string {
   return lines.join('\n');
 }
 
-/** Returns the values that a setting accepts, and then its marks. */
+/** Returns the annotations of a setting: first a description of the accepted values, then marks such as "protected". */
 export function marksOf(setting: Setting): string[] {
   const marks: string[] = [setting.codec.accepts];
   if (setting.alias !== undefined) marks.push(`alias ${setting.alias}`);
@@ -51,12 +51,15 @@ function describe(setting: Setting): string {
   if (defaultWithoutFile !== undefined)
     lines.push(wrapComment(`Default without a configuration file: ${codec.format(defaultWithoutFile)}`));
   const settings = codec.rewrite(defaultValue, defaultValue).map(({ words }) => `${name} ${words}`);
-  // No line can say "not set", so such a setting is shown as a comment.
+  // The file format cannot express "not set", so an unset setting is written as a commented-out line.
   const shown = settings.length === 0 ? [`# ${name} ${codec.format(defaultValue)}`.trimEnd()] : settings;
   return [...lines, ...shown].join('\n');
 }
 
-/** Returns the text of skein.conf. A server that reads it has the defaults for a configuration file. */
+/**
+ * Returns the contents of skein.conf. Loading this file sets every setting to its default for servers that have a
+ * configuration file.
+ */
 export function settingsDocument(): string {
   const parts = [PREAMBLE];
   for (const [title, settings] of SETTING_THEMES) {

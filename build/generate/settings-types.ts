@@ -5,7 +5,7 @@ import { SETTING_THEMES, type SettingName } from '../../src/config/settings-tabl
 import { fromByteString } from '../../src/config/settings-words.ts';
 import { isForRaft, settingsOf, WITHOUT_MEANING } from '../../src/embedded/server-options.ts';
 
-/** The other cluster settings need cluster mode, which an embedded server does not have. */
+/** The cluster settings that an embedded server supports. All others require cluster mode, which it cannot enable. */
 const WITHOUT_BUS = /^cluster-(ports|slot-stats-enabled|preferred-endpoint-type|announce-(ip|hostname|port|tls-port))$/;
 
 const { values: defaults } = settingsOf({});
@@ -30,7 +30,7 @@ function typeOf({ name, codec }: Setting): string {
   return codec.manyWords ? 'string | readonly string[]' : 'string';
 }
 
-/** Where a setting means something else here. */
+/** Replacement descriptions for the settings that behave differently in an embedded server. */
 const TEXTS: Partial<Record<SettingName, string>> = {
   port: 'TCP port. 0 = a free one, false = none.',
   dir: 'Directory for data files. Created if it does not exist. It turns `appendonly` on, unless `appendonly` or `replicaof` is given.',
@@ -47,7 +47,10 @@ function describe(setting: Setting<SettingName>): string {
   return `  /** ${text} */\n${line}\n`;
 }
 
-/** Settings that do something here. All others are accepted, as in a configuration file. */
+/**
+ * Returns true if a setting has an effect in an embedded server and so appears in the type. The other settings are
+ * still accepted at run time, as in a configuration file.
+ */
 function isOffered({ name, implemented, isHidden }: Setting): boolean {
   if (name.startsWith('cluster-') && !WITHOUT_BUS.test(name)) return false;
   return implemented === true && isHidden !== true && !WITHOUT_MEANING.includes(name) && !isForRaft(name);

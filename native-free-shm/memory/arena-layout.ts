@@ -1,18 +1,18 @@
 /**
- * Offsets and bit fields of the shared memory of pools and arenas. layout-doc.ts prints the tables into
+ * Offsets and bit fields in the shared memory of pools and arenas. layout-doc.ts prints the tables into
  * docs/internals/memory-layout.md.
  *
  *   handle (int32)   | segment: 6 bits | 16-byte granule inside the segment: 26 bits |      0 = null
  *   page number      handle >>> 8                                                            4 KiB pages, 24 bits
  *
- *   of an arena      control: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
- *   of a pool        control words; segments of at most 1 GiB, each with its part of the page table, which has
- *                    PAGE_WORDS Int32 words per 4 KiB page
+ *   arena memory     control area: Int32 words, then Float64 words from byte CONTROL_F64_BYTE
+ *   pool memory      control words; segments of at most 1 GiB, each with its own section of the page table, which
+ *                    contains PAGE_WORDS Int32 words per 4 KiB page
  *
- * V8 loads an imported constant from memory, so the build writes the values into the code that uses them.
+ * The build inlines these constants, because V8 would load an imported constant from memory at each use.
  */
 
-/** One row of a layout table; `at` counts in words. */
+/** One row of a layout table in the generated documentation. `at` is the field's offset in words. */
 export interface LayoutField {
   at: number;
   name: string;
@@ -21,9 +21,12 @@ export interface LayoutField {
 
 /** `handle >>> SEGMENT_SHIFT` is the segment of a handle. */
 export const SEGMENT_SHIFT = 26;
-/** `handle & OFFSET_MASK` is its granule in that segment: `<< 2` makes it an index of words, `<< 4` one of bytes. */
+/**
+ * `handle & OFFSET_MASK` is the block's offset in its segment, in 16-byte granules. Shift it by `<< 2` for a word
+ * index, or by `<< 4` for a byte offset.
+ */
 export const OFFSET_MASK = 0x3ffffff;
-/** `handle >>> PAGE_SHIFT` is its page in the pool. */
+/** `handle >>> PAGE_SHIFT` is the pool-wide number of the page that contains the block. */
 export const PAGE_SHIFT = 8;
 /** `page >>> PAGE_SEGMENT_SHIFT` is the segment of a page, and `page & PAGE_INDEX_MASK` its index there. */
 export const PAGE_SEGMENT_SHIFT = 18;
@@ -32,9 +35,9 @@ export const GRANULE_BYTES = 16;
 export const SEGMENT_BYTES = 2 ** 30;
 export const MAX_SEGMENTS = 64;
 /**
- * The offset of a segment's views in a buffer from the C library, which returns large blocks 16 bytes past a page. So
- * our pages are those of the system, and a 64-byte bucket costs one cache miss instead of two. Only speed and resident
- * size depend on it.
+ * Byte offset of the first page in a segment buffer that libc allocated. malloc returns large blocks 16 bytes past a
+ * page boundary, so this offset aligns pool pages with OS pages, and a 64-byte bucket costs one cache miss instead of
+ * two. It affects only speed and resident size, not correctness.
  */
 export const SEGMENT_LEAD_BYTES = 4080;
 export const PAGE_BYTES = 4096;
@@ -43,7 +46,7 @@ export const PAGES_PER_SEGMENT = SEGMENT_BYTES / PAGE_BYTES;
 export const SLAB_PAGES = 16;
 export const SLAB_BYTES = SLAB_PAGES * PAGE_BYTES;
 
-// ---- control words of an arena; the words about free runs are at the same offsets in each list of a pool
+// ---- control words of an arena; each free list of a pool uses the same offsets for its free-run words
 
 export const CTL_OWNER = 0;
 export const CTL_USED_PAGES = 1;
@@ -61,11 +64,14 @@ export const CTL_BIN_HEAD = 128;
 export const CTL_BIN_RUNS = CTL_BIN_HEAD + 136;
 export const CTL_BIN_PAGES = CTL_BIN_RUNS + 136;
 export const FREE_RUNS_WORDS = CTL_BIN_PAGES + 136;
-/** One word per size class, see size-classes.ts. They follow the lists of free runs. @alias */
+/**
+ * Heads of the lists of partially used slabs, one word per size class (size-classes.ts). They follow the free-run
+ * words. @alias
+ */
 export const CTL_PARTIAL = FREE_RUNS_WORDS;
 export const CONTROL_WORDS = 640;
 export const CONTROL_F64_BYTE = CONTROL_WORDS * 4;
-/** Index of the Float64 counters behind the control words. */
+/** Indexes of the Float64 counters that follow the Int32 control words. */
 export const F64_LIVE = 0;
 export const F64_LIVE_BLOCKS = 1;
 export const CONTROL_BYTES = CONTROL_F64_BYTE + 8 * 8;
@@ -102,7 +108,10 @@ export const COUNTER_FIELDS: readonly LayoutField[] = [
 // ---- page table
 
 export const PAGE_WORDS = 4;
-/** Word 0 of a page: bits 0..2 are its kind; the kind determines the rest. */
+/**
+ * Word 0 of a page table entry. Bits 0..2 are the page's kind (KIND_*), which determines the meaning of the other bits
+ * and words.
+ */
 export const PAGE_META = 0;
 export const PAGE_NEXT = 1;
 export const PAGE_PREV = 2;
@@ -112,24 +121,27 @@ export const PAGE_IS_DIRTY = 3;
 /** Words of a slab that are stored in the page table entry of its second page. */
 export const PAGE2_LIVE = PAGE_WORDS + 1;
 export const PAGE2_BUMP = PAGE_WORDS + 2;
-/** Live runs have this word, too. */
+/** The id of the owning arena. Both slabs and live runs store it in the entry of their second page. */
 export const PAGE2_OWNER = PAGE_WORDS + 3;
 
-/** The kind is 0 for a page inside a run, free or used. */
+/** Mask of the page kind in PAGE_META. The kind is 0 for an interior page of a run, whether free or in use. */
 export const KIND_MASK = 7;
-/** First and last page of a free run that the system may keep resident; bits 3.. its length in pages. */
+/** Marks the first and last page of a free run whose pages may be resident. Bits 3 and up are its length in pages. */
 export const KIND_DIRTY = 1;
-/** First page of a live block of whole pages; bits 3.. its length in pages. */
+/** Marks the first page of a live block that consists of whole pages. Bits 3 and up are its length in pages. */
 export const KIND_RUN = 2;
-/** Each page of a slab; bits 3..6 page inside the slab, bits 7..13 size class. */
+/** Marks every page of a slab. Bits 3..6 are the page's index in the slab, and bits 7..13 are the size class. */
 export const KIND_SLAB = 3;
-/** Page 0, which is never handed out, so that no handle is 0. */
+/** Marks page 0, which is never allocated, so that handle 0 can mean null. */
 export const KIND_RESERVED = 4;
-/** Like KIND_DIRTY, for pages that were never used or are returned to the system. */
+/** Like KIND_DIRTY, for pages that were never used or have been returned to the OS. */
 export const KIND_CLEAN = 5;
 /** Like KIND_DIRTY, for pages that are set aside for one arena. */
 export const KIND_SET_ASIDE = 6;
-/** First page of a run that the pool has handed out and that is no block of an arena; bits 3.. its length in pages. */
+/**
+ * Marks the first page of a run that was taken from the pool but is not an arena block, such as a log block. Bits 3 and
+ * up are its length in pages.
+ */
 export const KIND_TAKEN = 7;
 export const RUN_PAGES_SHIFT = 3;
 export const SLAB_PAGE_SHIFT = 3;
@@ -170,10 +182,10 @@ export const PAGE_FIELDS: readonly LayoutField[] = [
   },
 ];
 
-/** The words of a free block in a slab. */
+/** Word offsets within a free block of a slab. */
 export const FREE_NEXT = 0;
 export const FREE_MARK = 1;
-/** The mark of a free block is this number xor its handle. */
+/** A free block stores `FREE_MAGIC ^ handle` in its FREE_MARK word, to detect double frees. */
 export const FREE_MAGIC = 0x5ca1ab1e;
 export const FREE_BLOCK_FIELDS: readonly LayoutField[] = [
   { at: FREE_NEXT, name: 'next', text: '1 + granule (inside the slab) of the next free block, 0 = none' },

@@ -1,25 +1,25 @@
 /**
- * The memory of one shard: blocks of any size, addressed by int32 handles. Its pages come from a pool that it shares
- * with other arenas (page-pool.ts), and go back there when they are free.
+ * The memory allocator of one shard: blocks of any size, addressed by int32 handles. The arena takes its pages from a
+ * pool that it shares with other arenas (page-pool.ts), and returns them when they become free.
  *
  *   control     counters, partial slabs per size class, the runs that are set aside            arena-layout.ts
- *   slabs       64 KiB of equal blocks, handed out from the front, later from a free list inside the free blocks; their
- *               state is in the page table words of their first two pages
- *   runs        whole pages for blocks over 16 KiB
- *   set aside   free runs that only this arena can use. They back the promise of `reserve`, because other arenas may
- *               empty the pool at any time. They are used only then, so they are committed but not resident. A few
- *               empty slabs are kept there, too.
+ *   slabs       64 KiB of equal-sized blocks, allocated by a bump pointer and reused through an intrusive free list;
+ *               a slab's state is in the page table entries of its first two pages
+ *   runs        contiguous whole pages, for blocks over 16 KiB
+ *   set aside   free runs that only this arena can use. They back the guarantee of `reserve`, because other arenas
+ *               may exhaust the pool at any time. They are used only in that case, so they are committed but not
+ *               resident. A few empty slabs are also cached here.
  *
  * All state is in shared memory; an Arena object only caches one thread's views. Everything runs under the shard's
- * latch, so nothing is atomic, except access to pinned and private long blocks (pinned-blocks.ts).
+ * latch, so no atomics are needed, except for pinned and private long blocks (pinned-blocks.ts).
  *
- * Invariant 1: every page of an arena is in exactly one of: slab, live run, run that is set aside.
- * Invariant 2: a slab is in its class's partial list exactly if it has a free block; a slab without live blocks is
- *              freed.
+ * Invariant 1: every page of an arena is in exactly one of: a slab, a live run, a set-aside run.
+ * Invariant 2: a slab is in its class's partial list if and only if it has a free block; a slab without live blocks is
+ * freed.
  * Invariant 3: `live bytes` is the sum of blockBytes() of all live blocks.
- * Invariant 4: after reserve(n) returned true, requests for n bytes in total succeed (each counts as at least 16
- *              bytes), as long as nothing else is allocated in between. Releases do no harm.
- * Invariant 5: an operation calls willChange(handle) before it changes a live block that it did not allocate itself.
+ * Invariant 4: after reserve(n) returns true, allocations totalling n bytes succeed (each counts as at least 16 bytes),
+ * provided that nothing else is allocated in between. Releases do not affect this guarantee.
+ * Invariant 5: an operation calls willChange(handle) before it modifies a live block that it did not allocate itself.
  */
 
 import type { CaptureSink } from '../snapshots/capture.ts';
@@ -83,8 +83,8 @@ export interface ArenaMemory {
 }
 
 /**
- * Thrown if there is no space for an allocation. After reserve() returned true this is a bug in the caller's sum, or in
- * the arena.
+ * Thrown if there is no memory for an allocation. After a successful reserve(), this indicates a bug in the caller's
+ * size calculation or in the arena.
  */
 export class ArenaFullError extends Error {
   constructor(bytes: number) {
@@ -93,20 +93,32 @@ export class ArenaFullError extends Error {
   }
 }
 
-/** Thrown in place of a change while an arena `isReadOnly`. It is one object, so it costs no stack trace. */
+/**
+ * Thrown on an attempt to modify an arena while `isReadOnly` is set. It is preallocated, so throwing it captures no
+ * stack trace.
+ */
 export const READ_ONLY_ARENA = new Error('arena: this thread may only read');
 
 const SLAB_GRANULES = 4096;
 const ALL_ORPHANS = Number.POSITIVE_INFINITY;
-/** The number of orphans that one allocation checks. Maintenance checks all. */
+/**
+ * The maximum number of orphaned blocks (pinned-blocks.ts) that one allocation tries to free. Maintenance checks all of
+ * them.
+ */
 const ORPHANS_PER_ALLOCATION = 8;
-/** Length of one free run that serves any reservation: fixed pages, and pages per byte. See FreeRuns.canServe. */
+/**
+ * A single free run of RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE pages satisfies any reservation of `bytes`.
+ * See FreeRuns.canServe.
+ */
 const RESERVE_FIXED_PAGES = pagesInOneRun(0) + 1;
 const RESERVE_PAGES_PER_BYTE = WORST_INFLATION / PAGE_BYTES;
-/** Empty slabs that an arena keeps, so that a key which comes and goes does not take the pool's lock each time. */
+/**
+ * The number of empty slabs that an arena caches, so that repeatedly creating and deleting a key does not take the
+ * pool's lock each time.
+ */
 const MAX_KEPT_SLABS = 8;
 
-/** Creates an arena with a pool of its own, which has space for `maxBytes`. See createPoolMemory. */
+/** Creates an arena with a private pool of `maxBytes`. See createPoolMemory. */
 export function createArenaMemory(maxBytes: number): ArenaMemory {
   return createArenaIn(createPoolMemory(maxBytes));
 }
@@ -128,25 +140,31 @@ export class Arena {
   readonly view: readonly DataView[];
   readonly pool: PagePool;
   /**
-   * Number of changes by this thread: shows whether an operation has changed anything
-   * (rule "half a change ends the process").
+   * Counts this thread's modifications of the arena. Callers compare it to detect whether an operation has modified
+   * anything (rule "half a change ends the process").
    */
   mutations = 0;
-  /** True while this thread reads beside others. Then every method that announces or makes a change throws first. */
+  /**
+   * True while this thread reads concurrently with other threads. Every method that announces or performs a
+   * modification then throws READ_ONLY_ARENA first.
+   */
   isReadOnly = false;
-  /** Keeps old bytes while a capture is active. Must be set before this thread changes anything during a capture. */
+  /**
+   * Receives the old contents of blocks while a capture is active (capture.ts). Must be set before this thread modifies
+   * the arena during a capture.
+   */
   captureSink: CaptureSink | null = null;
   /**
-   * The allocated bytes of each account, or null if nothing is charged. A release counts at once, also if a sink or a
-   * pin keeps the block. A block must be released on the account that it was allocated on.
+   * Allocated bytes per account, or null to disable accounting. A release is credited immediately, even if a capture
+   * sink or a pin retains the block. A block must be released under the account that allocated it.
    */
   accounts: Float64Array | null = null;
-  /** The account of the next allocations and releases. */
+  /** The index in `accounts` to which subsequent allocations and releases are charged. */
   account = 0;
   private readonly ctl: Int32Array;
   private readonly counts: Float64Array;
   private readonly table: PageTable;
-  /** The paths of every command look up their part of the page table only once. */
+  /** The page table's arrays, one per segment. Hot paths index them directly, to look up the segment only once. */
   private readonly tableParts: readonly Int32Array[];
   private readonly setAside: FreeRuns;
   private readonly usesSpare: boolean;
@@ -170,9 +188,9 @@ export class Arena {
   }
 
   /**
-   * Returns true if allocations of `bytes` in total, in blocks of up to `largestBytes`, will succeed
-   * (rule "nothing fails under a latch"). Each request counts as at least 16 bytes. Returns false, and changes no
-   * block, if the pool has too few pages. In fragmented memory a smaller `largestBytes` succeeds for longer.
+   * Guarantees that allocations totalling `bytes`, in blocks of up to `largestBytes`, will succeed
+   * (rule "nothing fails under a latch"). Each allocation counts as at least 16 bytes. Returns false, without modifying
+   * any block, if the pool has too few pages. In fragmented memory, a smaller `largestBytes` makes success more likely.
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     this.mustBeWritable();
@@ -189,8 +207,8 @@ export class Arena {
   }
 
   /**
-   * Gives the pool back what a large reservation has set aside, or what may be spare pages. This ends the promise of
-   * `reserve`, so call it between operations.
+   * Returns the set-aside pages to the pool if a large reservation left too many, or if they may be spare pages of a
+   * tight pool. This cancels the guarantee of `reserve`, so call it only between operations.
    */
   trim(): void {
     if (this.setAside.pages > 2 * MIN_SET_ASIDE_PAGES || (this.usesSpare && this.pool.isTight)) this.returnFreePages();
@@ -200,13 +218,19 @@ export class Arena {
     return this.ctl[CTL_USED_PAGES] + this.setAside.pages > 0;
   }
 
-  /** Works like `trim`, but keeps no free page. An arena without live blocks can be dropped afterwards. */
+  /**
+   * Returns all set-aside pages to the pool, unconditionally (compare `trim`). An arena without live blocks can be
+   * discarded afterwards.
+   */
   returnFreePages(): void {
     this.ctl[CTL_SURE_PAGES] = 0;
     this.pool.takeBack(this.setAside);
   }
 
-  /** Returns a block of at least `bytes` bytes with undefined contents. Throws ArenaFullError. */
+  /**
+   * Allocates an uninitialized block of at least `bytes` bytes and returns its handle. Throws ArenaFullError if there
+   * is no memory.
+   */
   allocate(bytes: number): number {
     this.mustBeWritable();
     if (bytes > MAX_SMALL_BYTES) return this.allocateRun(bytes);
@@ -256,7 +280,10 @@ export class Arena {
     this.releaseHeld(handle);
   }
 
-  /** Frees a block that the capture sink held. Unlike `release`, it bypasses the sink. */
+  /**
+   * Frees a block whose release the capture sink deferred. Unlike `release`, it does not notify the sink or update the
+   * accounts.
+   */
   releaseHeld(handle: number): void {
     const table = this.tableParts[handle >>> SEGMENT_SHIFT];
     const page = handle >>> PAGE_SHIFT;
@@ -301,9 +328,9 @@ export class Arena {
   }
 
   /**
-   * Returns true if moving a live block helps to free its slab (block-mover.ts): the slab is at most four fifths full,
-   * and the next block of its class comes from another slab that exists already. Long blocks, which alone can be
-   * pinned, never move.
+   * Returns true if relocating a live block would help to free its slab (defragmentation, block-mover.ts): the slab is
+   * at most 80 % full, and the next allocation of its size class would come from another existing slab. Long blocks,
+   * the only ones that can be pinned, are never relocated.
    */
   isInSparseSlab(handle: number): boolean {
     const page = handle >>> PAGE_SHIFT;
@@ -318,8 +345,8 @@ export class Arena {
   // ---- access to long blocks (over 16 KiB) without the latch, see pinned-blocks.ts
 
   /**
-   * Allocates a block that is not in the data yet, with one pin and undefined contents. Call `adopt` or `unpin`
-   * afterwards. Returns 0 if there is no space.
+   * Allocates an uninitialized, pinned long block that no data structure refers to yet, so that the caller can fill it
+   * without the latch. The caller must then call `adopt`, or `unpin` to discard it. Returns 0 if there is no memory.
    */
   allocatePrivate(bytes: number): number {
     this.mustBeWritable();
@@ -331,13 +358,15 @@ export class Arena {
     return handle;
   }
 
-  /** Returns a view of the first `bytes` bytes of a block, to fill a private one. */
+  /** Returns a view of the first `bytes` bytes of a block. Used to fill a block from `allocatePrivate`. */
   bytesOf(handle: number, bytes: number): Buffer {
     const start = (handle & OFFSET_MASK) << 4;
     return this.buf[handle >>> SEGMENT_SHIFT].subarray(start, start + bytes);
   }
 
-  /** Turns a private block into an ordinary one; the caller adds it to the data. */
+  /**
+   * Converts a block from `allocatePrivate` into an ordinary live block. The caller must link it into a data structure.
+   */
   adopt(handle: number): void {
     this.mutations++;
     if (this.accounts !== null) this.accounts[this.account] += this.blockBytes(handle);
@@ -346,8 +375,8 @@ export class Arena {
   }
 
   /**
-   * Keeps the block's bytes unchanged until `unpin`, so they can be copied without the latch. Does not count as a
-   * change.
+   * Pins a long block: its contents stay unchanged until `unpin`, so they can be copied without the latch. Does not
+   * increment `mutations`.
    */
   pin(handle: number): void {
     if ((this.table.get(handle >>> PAGE_SHIFT, PAGE_META) & KIND_MASK) !== KIND_RUN)
@@ -360,7 +389,7 @@ export class Arena {
     this.pinned.unpin(handle);
   }
 
-  /** Returns true if the block is pinned. The caller must then change a copy, not the block itself. */
+  /** Returns true if the block is pinned. The caller must then modify a copy, not the block itself. */
   isPinned(handle: number): boolean {
     return (
       (this.table.get(handle >>> PAGE_SHIFT, PAGE_META) & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0
@@ -368,7 +397,8 @@ export class Arena {
   }
 
   /**
-   * Frees orphans without pins, checking at most `max`. Returns true if some were freed. Does not count as a change.
+   * Frees unpinned orphans (pinned-blocks.ts), searching the first `max` entries of the orphan list. Returns true if
+   * any were freed. Does not increment `mutations`.
    */
   freeOrphans(max: number = ALL_ORPHANS): boolean {
     if (this.ctl[CTL_ORPHANS] === 0) return false;
@@ -396,8 +426,8 @@ export class Arena {
   }
 
   /**
-   * Announces a change of only `bytes` bytes from `offset` on. Unlike `willChange`, it lets a sink copy only this part
-   * of a long block.
+   * Like `willChange`, but announces a modification of only `bytes` bytes at `offset`, so that the capture sink can
+   * copy just that range of a long block.
    */
   willChangePart(handle: number, offset: number, bytes: number): void {
     this.mustBeWritable();
@@ -406,7 +436,8 @@ export class Arena {
   }
 
   /**
-   * Starts a capture: every thread reports changes to its captureSink until each beginCapture has had its endCapture.
+   * Starts a capture: every thread reports its modifications to its captureSink. Captures nest, and reporting stops
+   * when every beginCapture has a matching endCapture.
    */
   beginCapture(): void {
     this.ctl[CTL_CAPTURE]++;
@@ -422,8 +453,8 @@ export class Arena {
   }
 
   /**
-   * A handle, or 0, from which background work finds its structures. An undo restores it. Without the latch it only
-   * tells whether there are any.
+   * The root handle through which background work finds its structures, or 0. An undo restores it. Without the latch,
+   * it may only be compared with 0.
    */
   get anchor(): number {
     return this.ctl[CTL_ANCHOR];
@@ -496,7 +527,10 @@ export class Arena {
     table.set(slab, PAGE_IS_DIRTY, 1);
   }
 
-  /** Returns the first of `pages` pages, or 0 if there is no space. */
+  /**
+   * Takes `pages` contiguous pages from the pool or the set-aside runs. Returns the first page, or 0 if there is no
+   * memory.
+   */
   private takePages(pages: number): number {
     const { ctl, setAside, pool } = this;
     const isKept = pages === SLAB_PAGES && setAside.singleSlabs > 0;

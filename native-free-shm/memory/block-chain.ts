@@ -1,19 +1,20 @@
 /**
- * A log of bytes in shared memory: a chain of blocks from a pool (page-pool.ts), which go back there when nobody needs
- * their bytes.
+ * An append-only byte log in shared memory, stored as a chain of blocks from a pool (page-pool.ts). Blocks are returned
+ * to the pool when no reader needs them any more.
  *
- * A position counts the bytes since the log began and needs 53 bits. The byte at position p lies in the block whose
- * first page is table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes: readers find any byte without a
+ * A position is a 53-bit byte offset from the start of the log. The byte at position p is in the block whose first page
+ * is table[floor(p / blockBytes) mod blocks], at offset p mod blockBytes, so readers have random access without a
  * cursor.
  *
  *                     floor                     kept from           published      end
  *   blocks  ───────────┬────────────────────────────┬───────────────────┬──────────┬──────────────
  *           reusable   │ not needed, not yet reused │ readers need them │ appended │ free
  *
- * Invariant 1: one thread appends at a time, under a lock of the owner. Only it changes the words of the chain.
- * Invariant 2: a block whose bytes are at or behind `keptFrom()` is neither reused nor changed.
- * Invariant 3: appended bytes are plain stores. The owner publishes its head by an atomic store behind them, and
- *              readers load it atomically.
+ * Invariant 1: one thread appends at a time, under a lock of the log's owner. Only that thread modifies the chain's
+ * control words.
+ * Invariant 2: a block with bytes at or after `keptFrom()` is neither reused nor overwritten.
+ * Invariant 3: bytes are appended with plain stores. The owner then publishes the new head with an atomic store, and
+ * readers load the head atomically.
  */
 
 import { copyByView, LastView } from '../bytes.ts';
@@ -21,13 +22,13 @@ import { PAGE_BYTES, PAGES_PER_SEGMENT } from './arena-layout.ts';
 import { createPoolMemory, PagePool, type PoolMemory } from './page-pool.ts';
 import { MAX_POOL_BYTES } from './pool-segments.ts';
 
-/** Indexes of the words in control memory. */
+/** Locates a chain's control words: views of the control memory, and indexes into those views. */
 export interface ChainWords {
   readonly i32: Int32Array;
   readonly f64: Float64Array;
-  /** The first of the Int32 words that have the first page of the block in each slot of the table. */
+  /** Index in `i32` of the block table, whose slots store the first page of each block. */
   readonly blockTable: number;
-  // Float64 words: the first and the last block that the table has.
+  // Indexes in `f64` of the numbers of the oldest and the newest block in the block table.
   readonly floorBlock: number;
   readonly topBlock: number;
 }
@@ -35,7 +36,7 @@ export interface ChainWords {
 export interface ChainShape {
   /** Bytes of a block, a power of two. */
   readonly blockBytes: number;
-  /** The maximum number of blocks at a time. */
+  /** The maximum number of blocks in the chain at any time, which is the length of the block table. */
   readonly blocks: number;
 }
 
@@ -51,12 +52,15 @@ export function createChainPool({ blockBytes, blocks }: ChainShape, chains: numb
   return createPoolMemory(Math.min(chains * blocks * pagesOf(blockBytes) * PAGE_BYTES, MAX_POOL_BYTES));
 }
 
-/** Prepares the words of a new chain, which are 0. Its first byte will be at position 0. */
+/** Initializes the control words of a new chain, which must be zeroed. The first byte will be at position 0. */
 export function initChain({ f64, topBlock }: ChainWords): void {
   f64[topBlock] = -1;
 }
 
-/** Empties a chain, and gives its blocks back. Its next byte will be at `position`; appenders must move there first. */
+/**
+ * Empties a chain and returns its blocks to the pool. The next byte will be at `position`; every appender must call
+ * `moveTo` before it appends again.
+ */
 export function resetChain(pool: PoolMemory, shape: ChainShape, words: ChainWords, position: number): void {
   const { f64, floorBlock, topBlock } = words;
   releaseBlocks(PagePool.of(pool), shape, words, f64[topBlock] + 1);
@@ -65,7 +69,7 @@ export function resetChain(pool: PoolMemory, shape: ChainShape, words: ChainWord
   f64[topBlock] = block - 1;
 }
 
-/** Gives the blocks before number `end` back to the pool. */
+/** Returns all blocks with a number below `end` to the pool. */
 function releaseBlocks(pool: PagePool, { blockBytes, blocks }: ChainShape, words: ChainWords, end: number): void {
   const { i32, f64, blockTable, floorBlock } = words;
   for (; f64[floorBlock] < end; f64[floorBlock]++)
@@ -129,7 +133,10 @@ export class ChainReader {
   }
 }
 
-/** Appends to a chain. Classes that write a format extend it, so that their loops use its fields directly. */
+/**
+ * Appends bytes to a chain. Writers of a specific format subclass it, so that their inner loops can access its fields
+ * directly.
+ */
 export abstract class ChainAppender {
   protected readonly pool: PagePool;
   private readonly shape: ChainShape;
@@ -139,7 +146,7 @@ export abstract class ChainAppender {
   protected readonly blockBytes: number;
   private readonly blocks: number;
 
-  // The block that is appended to; the position of the next byte is offset + bias.
+  // The current block and the write offset in it. The log position of the next byte is offset + bias.
   protected bytes: Buffer;
   protected view: DataView;
   protected offset = 0;
@@ -148,7 +155,10 @@ export abstract class ChainAppender {
   private blockNumber = -1;
 
   private readonly sources = new LastView();
-  /** Blocks that this thread has taken for its next bytes, the resident ones first. The table does not have them. */
+  /**
+   * Blocks that `holdBlocksBefore` has reserved for this thread's next appends, resident blocks first. They are not in
+   * the block table yet.
+   */
   private readonly held: { page: number; isDirty: boolean }[] = [];
 
   constructor(pool: PoolMemory, { blockBytes, blocks }: ChainShape, words: ChainWords) {
@@ -163,7 +173,7 @@ export abstract class ChainAppender {
     this.view = this.segmentViews[0];
   }
 
-  /** Returns the position from which readers still need the bytes. */
+  /** Returns the lowest position that a reader still needs. */
   protected abstract keptFrom(): number;
 
   /** Returns the position after the last appended byte. */
@@ -172,23 +182,26 @@ export abstract class ChainAppender {
   }
 
   /**
-   * Makes pages resident for bytes [start, end) of a coming long record. Otherwise the system would provide them during
-   * the append, which takes many times as long as the copy. It needs no lock.
+   * Prefaults pages for bytes [start, end) of a long record that is about to be appended. Page faults during the append
+   * would take many times longer than the copy itself. Requires no lock.
    */
   touchPages(start: number, end: number): void {
     const missingBytes = Math.min(end - this.pool.sizes().readyBytes, end - start);
     if (missingBytes > 0) this.pool.prefault(missingBytes);
   }
 
-  /** Returns true if the pool has blocks for `bytes` bytes now. It grows for that. */
+  /**
+   * Returns true if the pool can currently supply blocks for `bytes` bytes, growing the pool if necessary. Reserves
+   * nothing.
+   */
   protected hasBlocksFor(bytes: number): boolean {
     return this.pool.hasRoomForLogs(bytes, pagesOf(this.blockBytes));
   }
 
   /**
-   * Takes blocks for all bytes before position `end`, so that no other thread can get them first. Returns false, and
-   * takes none, if there are too few. Half of the spare pages are left to records that do not ask. The caller holds the
-   * owner's lock, and calls `releaseHeld` when it has appended.
+   * Reserves blocks for all bytes before position `end`, so that no other thread can take them first. Returns false,
+   * and reserves none, if there are too few. Half of the pool's spare pages are left for records that are appended
+   * without a reservation. The caller must hold the owner's lock, and must call `releaseHeld` after appending.
    */
   protected holdBlocksBefore(end: number): boolean {
     const { pool, held } = this;
@@ -211,19 +224,19 @@ export abstract class ChainAppender {
     return this.held.length > 0;
   }
 
-  /** Gives back the blocks from `holdBlocksBefore` that were not used, except the first `kept`. */
+  /** Returns the unused blocks from `holdBlocksBefore` to the pool, except for the first `kept` blocks. */
   releaseHeld(kept = 0): void {
     for (const { page, isDirty } of this.held.splice(kept)) this.pool.giveAs(page, pagesOf(this.blockBytes), isDirty);
   }
 
-  /** Gives the blocks back that nobody needs any more. The caller holds the owner's lock. */
+  /** Returns the blocks that no reader needs any more to the pool. The caller must hold the owner's lock. */
   trim(): void {
     releaseBlocks(this.pool, this.shape, this.chain, this.firstKeptBlock());
   }
 
   /**
-   * Works like `resetChain`. No reader may need a byte of the chain, and every appender must call `moveTo` before it
-   * goes on.
+   * Empties the chain and restarts it at `position`, like `resetChain`. No reader may still need any of its bytes, and
+   * every appender must call `moveTo` before it appends again.
    */
   protected restartAt(position: number): void {
     resetChain(this.pool.memory, this.shape, this.chain, position);
@@ -233,14 +246,17 @@ export abstract class ChainAppender {
     return Math.min(Math.floor(this.keptFrom() / this.blockBytes), this.chain.f64[this.chain.topBlock] + 1);
   }
 
-  /** Continues at `position`; what this or another thread appended behind it is overwritten. */
+  /**
+   * Sets the append position. Any bytes that this or another thread has appended after `position` will be overwritten.
+   */
   protected moveTo(position: number): void {
     const number = Math.floor(position / this.blockBytes);
     if (number <= this.chain.f64[this.chain.topBlock]) {
       this.useBlock(number, position - number * this.blockBytes);
       return;
     }
-    // The block is taken with the first byte. Only then is the offset in it known: a log may begin inside a block.
+    // Defer allocating the block until the first append. `nextBlock` then derives the offset from the position, because
+    // a log may start in the middle of a block.
     this.blockNumber = number - 1;
     this.offset = 0;
     this.limit = 0;
@@ -256,7 +272,7 @@ export abstract class ChainAppender {
     } else this.appendByLoop(buf, start, length);
   }
 
-  /** Copies words of 8 bytes, the last of them overlapping. */
+  /** Appends a short range in 8-byte words. The final word may overlap the previous word. */
   private appendByLoop(buf: Buffer, start: number, length: number): void {
     const at = this.offset;
     this.offset = at + length;
@@ -278,7 +294,7 @@ export abstract class ChainAppender {
     }
   }
 
-  /** Continues at byte `at` of block `number`, which the table has. */
+  /** Sets the append position to byte `at` of block `number`, which must be in the block table. */
   private useBlock(number: number, at: number): void {
     const page = this.chain.i32[this.chain.blockTable + (number % this.blocks)];
     const segment = segmentOf(page);
@@ -292,13 +308,16 @@ export abstract class ChainAppender {
     this.bias = number * this.blockBytes - base;
   }
 
-  /** Moves to the next block. The table has it already if appended bytes were discarded. */
+  /**
+   * Advances to the next block. Allocates it, unless it is still in the block table because appended bytes were
+   * discarded.
+   */
   private nextBlock(): void {
     const { i32, f64, blockTable, topBlock } = this.chain;
     const position = this.offset + this.bias;
     const number = this.blockNumber + 1;
     if (number > f64[topBlock]) {
-      // The slots in between would be given to the pool as if they had blocks.
+      // Skipped table slots would later be returned to the pool as if they contained blocks.
       if (number !== f64[topBlock] + 1) throw new Error('the log has a gap: its position was changed without a reset');
       i32[blockTable + (number % this.blocks)] = this.takeBlock();
       f64[topBlock] = number;
@@ -307,12 +326,13 @@ export abstract class ChainAppender {
   }
 
   /**
-   * Returns the first page of a block: of the newest one that nobody needs, which is likely in the processor's cache,
-   * else of a new one.
+   * Returns the first page of a block to append to. Prefers reusing the newest block that no reader needs, which is
+   * probably still in the CPU cache, to taking a new block from the pool.
    */
   private takeBlock(): number {
     const { i32, f64, blockTable, floorBlock, topBlock } = this.chain;
-    // The block of a tight pool may be a spare one, which must go back as soon as there are others.
+    // Keep one unneeded block for reuse, except in a tight pool: there it may consist of spare pages, which must be
+    // returned as soon as ordinary pages are available.
     const firstKept = this.firstKeptBlock();
     releaseBlocks(this.pool, this.shape, this.chain, this.pool.isTight ? firstKept : firstKept - 1);
     if (f64[floorBlock] < firstKept) return i32[blockTable + (f64[floorBlock]++ % this.blocks)];
@@ -325,7 +345,8 @@ export abstract class ChainAppender {
   private takeNewBlock(): number {
     const { pool, held } = this;
     const pages = pagesOf(this.blockBytes);
-    // The pages of a long value that the command has just replaced are resident, and the held ones may not be.
+    // Prefer dirty pages to the reserved blocks: the pages of a long value that the command has just replaced are
+    // resident, whereas the reserved blocks may not be.
     return held.length === 0 ? pool.takeForLog(pages) : pool.takeDirty(pages) || held.shift()!.page;
   }
 }

@@ -1,16 +1,17 @@
 /**
- * A list of free runs of 4 KiB pages: allocation, release with coalescing, and the calculation behind Arena.reserve().
+ * A segregated free list of runs (contiguous ranges of 4 KiB pages): allocation, release with coalescing, and the
+ * worst-case calculation for Arena.reserve().
  *
- *   bins      free runs by length: 1…15 pages one bin each, then 8 bins per doubling
+ *   bins      free runs by length: one bin each for 1…15 pages, then 8 bins per doubling
  *
- * All state is in the list's words and the page table. Several lists share a table; the kind of a run says which list
- * has it. The caller holds the lock of the list.
+ * All state is in the list's control words and the page table. Several lists share one page table; a run's kind
+ * identifies its list. The caller must hold the lock that protects the list.
  *
- * Invariant 1: no run crosses a segment, and `give` leaves no two runs of a list adjacent.
- * Invariant 2: word 0 of a page is 0 unless the page is the first or last of a free run, the first of another run, in a
- *              slab, or reserved.
- * Invariant 3: a run in bin b has at least BIN_LOWEST[b] and less than BIN_LOWEST[b + 1] pages.
- * Invariant 4: bin runs, bin pages, free pages, free slots and the bitmap agree with the lists.
+ * Invariant 1: no run crosses a segment boundary, and `give` leaves no two runs of a list adjacent.
+ * Invariant 2: word 0 of a page is 0 unless the page is the first or last of a free run, the first of an allocated run,
+ * in a slab, or reserved.
+ * Invariant 3: a run in bin b has at least BIN_LOWEST[b] and fewer than BIN_LOWEST[b + 1] pages.
+ * Invariant 4: bin runs, bin pages, free pages, free slots and the bitmap are consistent with the lists.
  */
 import {
   BINS,
@@ -34,9 +35,9 @@ const META = 0;
 const NEXT = 1;
 const PREV = 2;
 const LENGTH_SHIFT = 3;
-/** The number of runs of its own bin that an allocation checks before it takes a longer one. */
+/** The number of runs that an allocation examines in the bin for its size before it tries a bin of longer runs. */
 const BIN_TRIES = 8;
-/** Bin of the shortest runs that hold a slab. */
+/** The bin of the shortest runs that are long enough for a slab. */
 const SLAB_BIN = 16;
 
 /** Returns the bin of a run of `pages` pages. */
@@ -46,13 +47,13 @@ export function binOf(pages: number): number {
   return ((exponent - 2) << 3) + ((pages >> (exponent - 3)) & 7);
 }
 
-/** Shortest length of the runs in each bin, with one more bin at the end. */
+/** The minimum run length of each bin, in pages, followed by one sentinel entry. */
 export const BIN_LOWEST = new Int32Array(BINS + 1);
 for (let bin = 0; bin <= BINS; bin++) {
   BIN_LOWEST[bin] = bin < 8 ? bin : (8 + (bin & 7)) << ((bin >> 3) - 1);
 }
 
-/** One thread's view of one list. Runs are named by their first page, and page 0 means none. */
+/** One thread's view of one free list. A run is identified by its first page, and page 0 means none. */
 export class FreeRuns {
   readonly kind: number;
   private readonly ctl: Int32Array;
@@ -74,17 +75,20 @@ export class FreeRuns {
     return this.ctl[CTL_FREE_SLOTS];
   }
 
-  /** The number of runs that hold one slab and little more. */
+  /** The number of runs in the bin of exactly one slab's length (16 or 17 pages). */
   get singleSlabs(): number {
     return this.ctl[CTL_BIN_RUNS + SLAB_BIN];
   }
 
-  /** The pages of the run that `headOfLongest` returns. No run is more than an eighth longer. */
+  /**
+   * The length in pages of the run that `headOfLongest` returns. This approximates the longest run: no run is more than
+   * an eighth longer.
+   */
   get longest(): number {
     return this.lengthOf(this.headOfLongest());
   }
 
-  /** Returns a lower bound of the pages that `take` can hand out in pieces of `pages` pages. */
+  /** Returns a lower bound on the total number of pages that repeated calls of `take(pages)` can allocate. */
   pagesInPieces(pages: number): number {
     let sum = 0;
     for (let bin = binOf(pages); bin < BINS; bin++)
@@ -98,7 +102,8 @@ export class FreeRuns {
   }
 
   /**
-   * Cuts `pages` pages from the end of a run that fits well. Returns the first of them, or 0 if no run is long enough.
+   * Allocates `pages` pages from the end of a good-fit run. Returns the first allocated page, or 0 if no run is long
+   * enough.
    */
   take(pages: number): number {
     const run = this.findRun(pages);
@@ -113,14 +118,14 @@ export class FreeRuns {
     return run + length - pages;
   }
 
-  /** Removes the first `pages` pages of a run, which `take` would use last. */
+  /** Removes the first `pages` pages of a run. `take` allocates from the end, so it would use these pages last. */
   cutStart(run: number, pages: number): void {
     const length = this.lengthOf(run);
     this.unlink(run, length);
     if (length > pages) this.link(run + pages, length - pages);
   }
 
-  /** Returns true if a run of this list begins just behind the pages, or ends just before them. */
+  /** Returns true if a run of this list is directly adjacent to the `pages` pages that start at `page`. */
   touches(page: number, pages: number): boolean {
     return this.runBefore(page) !== 0 || this.beginsBehind(page + pages - 1);
   }
@@ -144,7 +149,9 @@ export class FreeRuns {
     return (meta & KIND_MASK) === this.kind ? page - (meta >>> LENGTH_SHIFT) : 0;
   }
 
-  /** Adds a run and joins it with its neighbours; the caller has cleared word 0 of its pages. */
+  /**
+   * Adds a free run and coalesces it with adjacent runs. The caller must have cleared word 0 of its page table entries.
+   */
   give(page: number, pages: number): void {
     const before = this.runBefore(page);
     if (before !== 0) {
@@ -161,7 +168,7 @@ export class FreeRuns {
     this.link(page, pages);
   }
 
-  /** Returns the first page of a run that has at least `pages` pages and few more, or 0. */
+  /** Finds a good-fit run of at least `pages` pages. Returns its first page, or 0 if there is none. */
   findRun(pages: number): number {
     const ctl = this.ctl;
     const bin = binOf(pages);
@@ -196,7 +203,10 @@ export class FreeRuns {
     return ctl[CTL_BIN_HEAD + (word << 5) + (31 - Math.clz32(bits & -bits))];
   }
 
-  /** Adds a run without joining it. It reads no other page, so the neighbours may belong to lists under other locks. */
+  /**
+   * Adds a run without coalescing. It does not read the adjacent pages, so they may belong to lists that other locks
+   * protect.
+   */
   link(page: number, pages: number): void {
     const { ctl, table } = this;
     const bin = binOf(pages);
@@ -247,11 +257,13 @@ export class FreeRuns {
   }
 
   /**
-   * Suppose that a request of p pages fails. Then no free run has p pages left, so the pages handed out before are at
-   * least G(p) = sum over the runs of (length - p + 1). They cannot exceed what `bytes` without these p pages may take.
-   * So no request fails if G(p) exceeds that for every p up to `max`. This is checked per bin, with the smaller G and
-   * the greater need of each. `slotsSuffice` already covers requests of up to 16 pages: each takes at most one 16-page
-   * slot, each longer one at most ceil(p / 16).
+   * Returns true if no sequence of allocations totalling `bytes`, each of at most `max` pages, can fail.
+   *
+   * Proof: suppose that a request for p pages fails. Then no free run has p pages left, so at least G(p) = sum over the
+   * runs of (length - p + 1) pages were allocated before. That cannot exceed the pages that the remaining bytes can
+   * consume (`need`). So no request fails if G(p) > need for every p up to `max`. The loop checks this per bin, using
+   * the bin's smallest G and largest need. `slotsSuffice` already covers requests of up to 16 pages: each takes at most
+   * one 16-page slot, and each longer request at most ceil(p / 16).
    */
   private servesLongRuns(bytes: number, max: number, slotsSuffice: boolean): boolean {
     const ctl = this.ctl;
@@ -282,10 +294,11 @@ export class FreeRuns {
 }
 
 /**
- * Returns the number of pages that requests of `bytes` bytes in total can take before a request of `nextPages` pages.
+ * Returns an upper bound on the pages that allocations can consume before a request for `nextPages` pages, if all of
+ * them together, including that request, total `bytes`.
  */
 function need(bytes: number, nextPages: number): number {
-  // A request of up to 16 pages may be for a slab. Then it does not reduce the bytes of the others.
+  // A request for up to 16 pages may be a new slab for a tiny block, so nothing is subtracted for it.
   const before = nextPages <= SLAB_PAGES ? bytes : bytes - (nextPages - 1) * PAGE_BYTES;
   if (before <= 0) return 0;
   return (before * WORST_INFLATION) / PAGE_BYTES + SLAB_PAGES * CLASS_COUNT;

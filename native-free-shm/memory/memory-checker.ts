@@ -61,7 +61,7 @@ const isFree = (kind: number): boolean => kind === KIND_DIRTY || kind === KIND_C
 export interface MemoryReport {
   liveBytes: number;
   liveBlocks: number;
-  /** The free pages of the pool, including those that are set aside, and the number of stretches of adjacent ones. */
+  /** The pool's free pages, including set-aside pages, and the number of contiguous ranges that they form. */
   freePages: number;
   freeRuns: number;
   slabs: number;
@@ -79,7 +79,7 @@ class Walk {
   private readonly segments: readonly Int32Array[];
   private readonly visit: (handle: number) => void;
   private readonly poolCtl: Int32Array;
-  /** The lengths of the free runs that no list has named yet, by their first page. */
+  /** Maps first page to length for the free runs that were found in the page table but not yet in a free list. */
   private readonly freeRuns = new Map<number, number>();
   private usedPages = 0;
   private readonly openSlabs = new Map<number, number>();
@@ -105,7 +105,7 @@ class Walk {
     this.checkList(this.poolCtl.subarray(POOL_LISTS.clean), KIND_CLEAN);
     this.checkList(this.poolCtl.subarray(POOL_LISTS.spare), KIND_CLEAN);
     this.checkList(this.ctl, KIND_SET_ASIDE);
-    // Other arenas have lists of their own.
+    // A set-aside run may remain unmatched, because it can belong to another arena's list.
     for (const page of this.freeRuns.keys())
       if ((this.word(page, 0) & KIND_MASK) !== KIND_SET_ASIDE) fail(page, 'a free run is in no bin');
     this.checkPartialLists();
@@ -139,7 +139,7 @@ class Walk {
     const pages = meta >>> RUN_PAGES_SHIFT;
     if (pages < 1) fail(page, 'empty run');
     const last = page + pages - 1;
-    // Most of a pool was never used, so only the end of a long free run is read, where pages are cut off.
+    // Most of a pool was never used, so check only the end of a long free run, from which pages are allocated.
     const from = isFree(kind) ? Math.max(page + 1, last - MAX_CHECKED_PAGES) : page + 1;
     for (let inner = from; inner < last; inner++) if (this.word(inner, 0) !== 0) fail(inner, 'not inner');
     if (isFree(kind)) {

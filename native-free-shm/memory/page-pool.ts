@@ -1,21 +1,23 @@
 /**
- * The pages that arenas and logs share, so that memory which one of them frees serves any other.
+ * The page allocator that all arenas and logs share, so that memory freed by one of them can be reused by any other.
  *
- *   segments   | data … | spare … |         each is opened when the others have no room (pool-segments.ts)
+ *   segments   | data … | spare … |         a segment is opened when the open ones are exhausted (pool-segments.ts)
  *
  *   clean ──► take ──► an arena or a log ──► give ──► dirty ──► take …
  *     ▲ └───────────────── prefault ─────────────────► │
  *     └────────────────────  purge  ◄──────────────────┘
  *
- * *Dirty* pages are free and resident, and are used first. *Clean* ones are only committed. *Spare* pages are for logs
- * and the old bytes of snapshots, when the data has taken all others and no segment can be opened. While they need
- * spare pages the pool is *tight*, and each of them keeps less (rule "memory can be refused").
+ * *Dirty* pages are free and resident, and are used first. *Clean* pages are free and committed, but not resident.
+ * *Spare* pages are a reserve for logs and for the copy-on-write data of snapshots, used when the data occupies all
+ * other pages and no segment can be opened. While spare pages are needed, the pool is *tight*, and logs and snapshots
+ * retain less (rule "memory can be refused").
  *
- * Invariant 1: the three lists are used under the pool's lock. It is taken last, and held for no system call or page
- *              fault in a segment. Segments are opened under another lock, which is taken just before it.
- * Invariant 2: a page is in one list, or belongs to the caller that took it. `purge` and `prefault` take the pages that
- *              they work on, so a page that is in use is never returned to the system.
- * Invariant 3: arenas leave half of the open spare pages to the logs, because a log can neither refuse nor give up.
+ * Invariant 1: the pool's lock protects the three free lists. It is last in the lock order, and is never held during a
+ * system call or a page fault in a segment. Opening a segment takes a separate lock, which directly precedes it in the
+ * lock order.
+ * Invariant 2: a page is in exactly one list, or belongs to the caller that took it. `purge` and `prefault` take the
+ * pages that they work on, so a page that is in use is never returned to the OS.
+ * Invariant 3: arenas leave half of the open spare pages to the logs, because an append to a log must not fail.
  */
 
 import { lockWord, underWordLock, unlockWord } from '../sync/word-lock.ts';
@@ -44,40 +46,47 @@ export interface PoolMemory extends SegmentMemory {
 }
 
 export interface PoolSizes {
-  /** The pages that arenas and logs use. */
+  /** Bytes in the pages that arenas and logs use. */
   readonly usedBytes: number;
-  /** The pages that can be taken, also the spare ones, if the system commits those that are not open. */
+  /**
+   * Bytes that can still be allocated, including spare pages, assuming that the OS commits the segments that are not
+   * open yet.
+   */
   readonly freeBytes: number;
-  /** The free pages that are resident. */
+  /** Bytes in free pages that are resident. */
   readonly dirtyBytes: number;
-  /** The part of the dirty pages that slabs fit into. */
+  /** The portion of `dirtyBytes` that can be allocated as whole slabs. */
   readonly readyBytes: number;
 }
 
-/** Tells the system that it may take the pages behind `bytes`. Returns false if it has refused. */
+/** Releases the physical pages that back `bytes` to the OS. Returns false on failure. */
 export type DiscardPages = (bytes: Uint8Array) => boolean;
 
 const LOCK = 0;
 const LAST_OWNER = 1;
-/** The min number of dirty pages since the last call of `unusedBytes`. */
+/** Control word: the minimum number of dirty pages since the last call of `unusedBytes`. */
 const LOW_WATER = 2;
-/** The pages that are set aside and clean. */
+/** Control word: the number of clean pages that are set aside for arenas. */
 const CLEAN_SET_ASIDE = 3;
 const OPENING_LOCK = 4;
-/** Writes read this word and the next, so they are far from those that change often. */
+/**
+ * Control word: 1 while the pool is tight. Write commands read this word and the next, so both are kept away from the
+ * cache line of frequently modified words.
+ */
 const IS_TIGHT = 32;
-/** The pages that have come into the lists. */
+/** Control word: the total number of pages in the opened segments. */
 const OPEN_PAGES = 33;
 /** The offsets of the lists in the control words. */
 export const POOL_LISTS = { dirty: 48, clean: 48 + FREE_RUNS_WORDS, spare: 48 + 2 * FREE_RUNS_WORDS } as const;
 const CONTROL_WORDS = POOL_LISTS.spare + FREE_RUNS_WORDS;
 
-/** An arena gets at least this many pages set aside, so that ordinary commands need no more. */
+/** The minimum number of pages to set aside for an arena, chosen so that ordinary commands need no more. */
 export const MIN_SET_ASIDE_PAGES = pagesInOneRun(2 ** 20);
 
 /**
- * Creates a pool with `maxBytes` for data and `spareBytes` of spare pages. Each is rounded up to 64 KiB, and only
- * reserved. Throws a RangeError if they need more than 64 segments, or if the system has no address space for them.
+ * Creates a pool with `maxBytes` for data and `spareBytes` of spare pages. Both are rounded up to 64 KiB, and are
+ * reserved but not committed. Throws a RangeError if they need more than 64 segments, or if there is not enough address
+ * space.
  */
 export function createPoolMemory(maxBytes: number, spareBytes = 0): PoolMemory {
   const control = new SharedArrayBuffer(CONTROL_WORDS * 4);
@@ -89,7 +98,7 @@ export function createPoolMemory(maxBytes: number, spareBytes = 0): PoolMemory {
 
 const attached = new WeakMap<PoolMemory, PagePool>();
 
-/** One thread's access to a pool. Its methods take the lock themselves. */
+/** One thread's access to a page pool. Its methods acquire the pool's lock themselves. */
 export class PagePool {
   /** The views of the segments, indexed by segment number. */
   readonly u8: readonly Uint8Array[];
@@ -108,7 +117,8 @@ export class PagePool {
   private readonly spare: FreeRuns;
 
   /**
-   * Returns this thread's object for the pool. Arenas and logs share it, so that each segment has its views only once.
+   * Returns this thread's PagePool for `memory`. Arenas and logs share the instance, so that each segment's views are
+   * created only once per thread.
    */
   static of(memory: PoolMemory): PagePool {
     let pool = attached.get(memory);
@@ -134,7 +144,10 @@ export class PagePool {
     this.spare = list(POOL_LISTS.spare, KIND_CLEAN);
   }
 
-  /** Fetches the views of segments that other threads have opened. Only speed depends on it (segment-views.ts). */
+  /**
+   * Creates this thread's views of segments that other threads have opened. This is only an optimization: a missing
+   * view is also created on first access (segment-views.ts).
+   */
   follow(): void {
     if (this.segments.isBehind) this.segments.follow();
   }
@@ -144,32 +157,38 @@ export class PagePool {
     this.follow();
   }
 
-  /** True while logs and snapshots need spare pages. */
+  /** True while ordinary pages are exhausted, so that logs and snapshots depend on spare pages. */
   get isTight(): boolean {
     return this.ctl[IS_TIGHT] !== 0;
   }
 
-  /** What a log of past changes, and the snapshots for files, may each keep now, in bytes. */
+  /**
+   * The maximum number of bytes that a log of past changes, or all file snapshots together, may currently retain: an
+   * eighth of the spare pages if the pool is tight, otherwise Infinity.
+   */
   get shareBytes(): number {
     return this.isTight ? (this.segments.sparePages * PAGE_BYTES) / 8 : Number.POSITIVE_INFINITY;
   }
 
-  /** Returns a number that no other arena of the pool has. */
+  /** Returns a new arena id, unique within this pool. */
   newOwner(): number {
     return Atomics.add(this.ctl, LAST_OWNER, 1) + 1;
   }
 
-  /** Returns the first of `pages` adjacent pages with undefined contents, or 0 if there are none. It is for arenas. */
+  /**
+   * Allocates `pages` contiguous, uninitialized pages for an arena. Returns the first page, or 0 if there is no memory.
+   * With `usesSpare`, it may use up to half of the spare pages.
+   */
   take(pages: number, usesSpare: boolean): number {
     return this.takeData(pages, usesSpare) || (usesSpare ? this.takeSpare(pages, this.segments.sparePages / 2) : 0);
   }
 
-  /** Works like `take` for a log, which may have all spare pages. */
+  /** Like `take`, but for a log, which may use all spare pages. */
   takeForLog(pages: number): number {
     return this.takeData(pages, true) || this.takeSpare(pages, 0);
   }
 
-  /** Works like `take` with resident pages only. */
+  /** Like `take`, but allocates only dirty (resident) pages. */
   takeDirty(pages: number): number {
     const { ctl, dirty } = this;
     this.lock();
@@ -180,7 +199,10 @@ export class PagePool {
     return page;
   }
 
-  /** Returns true if logs can take `bytes` now, in blocks of `pages` pages. Unlike `setAside` it promises nothing. */
+  /**
+   * Returns true if logs can currently allocate `bytes` in blocks of `pages` pages, opening segments if necessary.
+   * Unlike `setAside`, it reserves nothing.
+   */
   hasRoomForLogs(bytes: number, pages: number): boolean {
     const lists = [this.dirty, this.clean, this.spare];
     const countPages = () => lists.reduce((sum, list) => sum + list.pagesInPieces(pages), 0);
@@ -218,18 +240,24 @@ export class PagePool {
     return page;
   }
 
-  /** Opens segments until a clean run has `pages` pages, or as many as the longest closed segment. It may fail. */
+  /**
+   * Tries to open segments until there is a clean run of `pages` pages, or of the length of the longest unopened
+   * segment if that is shorter. Failure is not reported.
+   */
   openCleanRun(pages: number): void {
     const longest = () => underWordLock(this.ctl, LOCK, () => this.clean.longest);
     const pagesToOpen = () => Math.min(pages, this.segments.longestClosed());
     if (longest() < pages) this.openUntil(() => longest() >= pagesToOpen(), pagesToOpen);
   }
 
-  /** Opens segments of at least `pages()` pages until `attempt` succeeds or none can be opened. Returns its result. */
+  /**
+   * Opens segments of at least `pages()` pages until `attempt` succeeds or no more segments can be opened. Returns the
+   * last result of `attempt`.
+   */
   private openUntil<T extends number | boolean>(attempt: () => T, pages: () => number): T {
     const { ctl, segments } = this;
     return underWordLock(ctl, OPENING_LOCK, () => {
-      // Another thread may have opened one while this one waited.
+      // Retry first, because another thread may have opened a segment while this thread waited for the lock.
       let result = attempt();
       while (!result && segments.open(pages())) result = attempt();
       if (!result && segments.sparePages === 0 && segments.maxSparePages > 0) ctl[IS_TIGHT] = 1;
@@ -238,7 +266,8 @@ export class PagePool {
   }
 
   /**
-   * Frees pages that `take` has returned. The caller has cleared word 0 of all but the first of them in the page table.
+   * Returns pages from `take` to the pool as dirty pages. The caller must have cleared word 0 of their page table
+   * entries, except for the first page.
    */
   give(page: number, pages: number): void {
     this.giveAs(page, pages, true);
@@ -251,7 +280,7 @@ export class PagePool {
     unlockWord(this.ctl, LOCK);
   }
 
-  /** Works like `give`. Pages that were clean and have not been written are not `isDirty`. */
+  /** Like `give`. Pass `isDirty` = false for pages that were clean when taken and have not been written. */
   giveAs(page: number, pages: number, isDirty: boolean): void {
     this.lock();
     this.table.set(page, PAGE_META, 0);
@@ -269,8 +298,9 @@ export class PagePool {
   }
 
   /**
-   * Extends a long dirty run to `pages` pages with the clean ones before it. Returns false if there are too few.
-   * Without this, a value that is a little longer than the one just freed would get new pages only.
+   * Extends the longest dirty run to `pages` pages with the clean pages that precede it. Returns false if there are too
+   * few. Without this, a value slightly longer than a value that was just freed would be allocated entirely from
+   * non-resident pages.
    */
   private widenDirtyRun(pages: number): boolean {
     const { dirty, clean } = this;
@@ -285,9 +315,9 @@ export class PagePool {
   // ---- runs that are set aside for an arena
 
   /**
-   * Replaces the runs in `own` with runs that can serve the requests, see FreeRuns.canServe. Returns false if the pool
-   * has none. `own` is then as good as before, because a command goes on under its first reservation when an optional
-   * one fails.
+   * Replaces the runs in `own`, an arena's set-aside list, with runs that can satisfy allocations totalling `bytes`
+   * (see FreeRuns.canServe). Returns false if the pool has no such runs. `own` then still covers the previous
+   * reservation, because a command continues under its first reservation when an optional second one fails.
    */
   setAside(own: FreeRuns, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
     if (Math.min(bytes, largestBytes) > SEGMENT_BYTES) return false;
@@ -296,14 +326,14 @@ export class PagePool {
     const wanted = Math.max(pagesInOneRun(bytes) + 1, MIN_SET_ASIDE_PAGES);
     const pagesToOpen = () => Math.min(wanted, segments.longestClosed());
     const replace = (mayUseSpare: boolean) => this.replaceRuns(own, wanted, bytes, largestBytes, mayUseSpare);
-    // Resident pages should not be set aside while clean ones can be had.
+    // Open a segment first if necessary, so that clean pages are set aside rather than resident ones.
     this.openCleanRun(wanted);
     if (replace(false) || this.openUntil(() => replace(false), pagesToOpen) || (usesSpare && replace(true)))
       return true;
     return underWordLock(ctl, LOCK, () => this.joinCleanAndDirty()) && replace(usesSpare);
   }
 
-  /** Works like `setAside` with the pages that are open. It takes runs of up to `wanted` pages. */
+  /** Like `setAside`, but uses only segments that are already open. Takes runs of up to `wanted` pages. */
   private replaceRuns(own: FreeRuns, wanted: number, bytes: number, largestBytes: number, usesSpare: boolean): boolean {
     const [oldPages, oldLongest] = [own.pages, own.longest];
     const hadSpare = own.all().some((run) => this.segments.isSpare(run));
@@ -314,13 +344,14 @@ export class PagePool {
     if (this.clean.longest < wanted) this.widenDirtyRun(wanted);
     while (isPossible && !serves && this.lendRun(own, wanted, usesSpare)) serves = own.canServe(bytes, largestBytes);
     if (!serves) this.returnRuns(own);
-    // The old runs are in the lists, perhaps as parts of longer ones, and the longest are taken first.
+    // On failure, restore an equivalent reservation. The old runs are back in the free lists, possibly coalesced into
+    // longer runs, and `lendRun` takes the longest first.
     if (!serves) while (own.pages < oldPages && this.lendRun(own, oldLongest, hadSpare));
     unlockWord(this.ctl, LOCK);
     return serves;
   }
 
-  /** Takes all runs out of `own`. */
+  /** Returns all runs in `own`, an arena's set-aside list, to the pool. */
   takeBack(own: FreeRuns): void {
     if (own.pages === 0) return;
     this.lock();
@@ -328,7 +359,10 @@ export class PagePool {
     unlockWord(this.ctl, LOCK);
   }
 
-  /** Cuts `pages` pages from the runs in `own`. Returns the first of them, or 0. */
+  /**
+   * Allocates `pages` contiguous pages from `own`, an arena's set-aside list. Returns the first page, or 0 if no run is
+   * long enough.
+   */
   takeSetAside(own: FreeRuns, pages: number): number {
     const run = own.findRun(pages);
     if (run === 0) return 0;
@@ -336,10 +370,10 @@ export class PagePool {
     return own.cutEnd(run, pages);
   }
 
-  /** Moves up to `wanted` pages of the longest run to `own`. Returns false if no run holds a slab. */
+  /** Moves up to `wanted` pages of the longest free run to `own`. Returns false if no run is long enough for a slab. */
   private lendRun(own: FreeRuns, wanted: number, usesSpare: boolean): boolean {
     const { clean, dirty, spare } = this;
-    // Clean pages are best, because what is set aside is rarely used.
+    // Prefer clean pages: set-aside pages are rarely used, so they should not occupy physical memory.
     let list = clean.longest >= Math.min(wanted, dirty.longest) ? clean : dirty;
     const sparePages = usesSpare ? Math.min(wanted, spare.longest, spare.pages - (this.segments.sparePages >> 1)) : 0;
     if (list.longest < sparePages) list = spare;
@@ -355,8 +389,8 @@ export class PagePool {
   }
 
   /**
-   * Counts the clean runs beside dirty ones as dirty, so that they form longer runs. It is the last resort of a pool
-   * that is nearly full. Returns false if there were none.
+   * Reclassifies the clean runs that are adjacent to dirty runs as dirty, so that they coalesce into longer runs. This
+   * is the last resort when the pool is nearly full. Returns false if there are no such runs.
    */
   private joinCleanAndDirty(): boolean {
     const { clean, dirty } = this;
@@ -382,8 +416,9 @@ export class PagePool {
   // ---- resident pages
 
   /**
-   * Makes up to `maxBytes` of clean pages resident. The system finds and clears a page at its first write, which takes
-   * 1 to 4 ms for a huge page, and a command should not wait for that. Returns the bytes, or 0 if there are none.
+   * Makes up to `maxBytes` of clean pages resident by writing to them. The first write to a page causes a page fault,
+   * which takes 1 to 4 ms for a huge page and should not delay a command. Returns the number of bytes prefaulted, or 0
+   * if there are no clean pages.
    */
   prefault(maxBytes: number): number {
     const { ctl, clean } = this;
@@ -402,8 +437,8 @@ export class PagePool {
   }
 
   /**
-   * Returns up to `maxBytes` of dirty pages to the system. Returns the bytes, or 0 if no page is dirty or the system
-   * has refused.
+   * Releases up to `maxBytes` of dirty pages to the OS. Returns the number of bytes released, or 0 if no page is dirty
+   * or `discard` fails.
    */
   purge(maxBytes: number, discard: DiscardPages): number {
     const { ctl, dirty } = this;
@@ -422,7 +457,10 @@ export class PagePool {
     return isDiscarded ? pages * PAGE_BYTES : 0;
   }
 
-  /** Returns the bytes of dirty pages that nobody has needed since the last call. */
+  /**
+   * Returns the low-water mark of dirty bytes since the last call, which is the amount that was never needed in that
+   * period, and resets the mark.
+   */
   unusedBytes(): number {
     const { ctl, dirty } = this;
     this.lock();
@@ -439,7 +477,10 @@ export class PagePool {
 
   // ---- sizes
 
-  /** Returns the sizes of one moment. It takes the lock, because a run leaves its list for a moment when it is cut. */
+  /**
+   * Returns a consistent set of sizes. It takes the lock, because a run is briefly removed from its list while it is
+   * split.
+   */
   sizes(): PoolSizes {
     const { ctl, dirty, segments } = this;
     this.lock();
@@ -452,8 +493,8 @@ export class PagePool {
   }
 
   /**
-   * Returns the bytes of all pages that are not free. It takes no lock, so pages that are just changing their list may
-   * count wrongly.
+   * Returns the bytes of all pages that are not free. It takes no lock, so pages that are concurrently moving between
+   * lists may be miscounted.
    */
   takenBytes(): number {
     return (this.ctl[OPEN_PAGES] - this.dirty.pages - this.clean.pages - this.spare.pages) * PAGE_BYTES;

@@ -1,21 +1,23 @@
 /**
- * Lets threads copy the bytes of long blocks without the latch: pins on blocks, and a list of *orphans*, blocks that
- * are not in the data.
+ * Lets threads copy from and into long blocks without holding the latch. It maintains a pin count per block, and a list
+ * of *orphans*: allocated blocks that no data structure refers to.
  *
  *   page table, first page of a live run:   word 1 next orphan | word 2 previous orphan | word 3 pins
  *   control word `orphans`:                 first page of the first orphan
  *
- *   value out:  pin, under the latch ──► copy ──► unpin        released meanwhile: becomes an orphan, freed later
- *   value in:   private block = orphan with one pin, under the latch ──► copy ──► adopt, under the latch, or unpin
+ *   copy out:  pin, under the latch ──► copy ──► unpin        if released meanwhile: becomes an orphan, freed later
+ *   copy in:   private block = orphan with one pin, under the latch ──► copy ──► adopt, under the latch, or unpin
  *
- * Pins are added under the shard's latch and removed by any thread at any time. Everything else runs under the latch.
+ * Pins are added under the shard's latch, and may be removed by any thread at any time. Everything else runs under the
+ * latch.
  *
- * Invariant 1: a live run is either in the data or an orphan, never both; freeOrphans frees orphans only.
- * Invariant 2: an orphan without pins never gets one, because threads pin only blocks in the data. So a count of 0 seen
- *              under the latch stays 0, and all copies of the block are finished (the count is atomic).
- * Invariant 3: a pinned block in the data is not changed in place; its release makes it an orphan instead of freeing
- *              it.
- * Invariant 4: a thread that gives up needs no cleanup: only its pin keeps a private block.
+ * Invariant 1: a live run is either referenced by a data structure or an orphan, never both; freeOrphans frees only
+ * orphans.
+ * Invariant 2: an unpinned orphan is never pinned again, because threads pin only referenced blocks. So a pin count of
+ * 0 read under the latch stays 0, and all copying of the block has finished (the count is atomic).
+ * Invariant 3: a pinned, referenced block is never modified in place; releasing it makes it an orphan instead of
+ * freeing it.
+ * Invariant 4: a thread abandons a private block just by unpinning it, because only the pin keeps the block allocated.
  */
 import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV, PAGE_SHIFT } from './arena-layout.ts';
 import type { PageTable } from './segment-views.ts';
@@ -43,7 +45,7 @@ export class PinnedBlocks {
     return this.table.load(handle >>> PAGE_SHIFT, PAGE_PINS);
   }
 
-  /** Adds a live run that is not in the data to the orphans. */
+  /** Adds an unreferenced live run to the orphan list. */
   addOrphan(handle: number): void {
     const { ctl, table } = this;
     const page = handle >>> PAGE_SHIFT;
@@ -65,7 +67,7 @@ export class PinnedBlocks {
     else throw new Error(`arena: block ${handle} is not an orphan`);
   }
 
-  /** Returns the first orphan without pins among the first `max`, or 0. */
+  /** Returns the handle of the first unpinned orphan among the first `max` entries of the orphan list, or 0. */
   firstUnpinned(max: number): number {
     const { ctl, table } = this;
     let checked = 0;

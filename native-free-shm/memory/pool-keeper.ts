@@ -1,24 +1,29 @@
 /**
- * Decides how many free pages of a pool are resident: some more than growing data is about to need, and none that have
- * not been needed for a while. One thread without clients does this work, in short steps.
+ * Controls how many free pages of a pool are resident: prefaults pages ahead of growing data, and releases pages that
+ * have been unused for a while to the OS. One thread that serves no clients does this work in short steps.
  */
 import type { DiscardPages, PagePool } from './page-pool.ts';
 
 const MIB = 2 ** 20;
-/** One step touches one huge page. */
+/** Bytes to prefault per step: one huge page. */
 const PREFAULT_STEP_BYTES = 2 * MIB;
-/** Returning this much takes less than a millisecond, during which page faults of other threads can wait. */
+/**
+ * Bytes to release to the OS per step. This takes less than a millisecond, during which page faults in other threads
+ * may block.
+ */
 export const PURGE_STEP_BYTES = 8 * MIB;
 const MAX_READY_BYTES = 32 * MIB;
-/** Ready pages may never be needed, so they add at most this share to the pages in use. */
+/** Limit on prefaulted memory as a fraction of the memory in use, because prefaulted pages may never be needed. */
 const MAX_READY_SHARE = 1 / 16;
-/** Pages are kept ready as a multiple of the growth since the last plan. */
+/** The prefault target, as a multiple of the data's growth since the previous `plan`. */
 const READY_FACTOR = 2;
-/** Slower growth does not need help: it meets a page fault only now and then. */
+/**
+ * Minimum growth between two `plan` calls that triggers prefaulting. Slower growth causes only occasional page faults.
+ */
 const MIN_GROWTH_BYTES = MIB / 4;
-/** Pages are returned when nobody has needed them for this long. */
+/** Dirty pages are released to the OS after they have been unused for this long. */
 const DECAY_MS = 2000;
-/** This much stays, so that a small server does not fault the same pages in again and again. */
+/** Unused dirty memory that is never released, so that a small server does not fault in the same pages repeatedly. */
 const KEPT_BYTES = 2 * MIB;
 
 /** Prefaults and purges the pages of a pool. `plan` or `prepare` sets the goal, and `step` works towards it. */
@@ -30,7 +35,10 @@ export class PoolKeeper {
   private lastUsedBytes = 0;
   private lastDecayMs = 0;
 
-  /** `discarder` is asked when there is something to return. It returns null if the process cannot do that. */
+  /**
+   * `discarder` is called whenever there are pages to release. It returns the function that releases them, or null if
+   * the process cannot release pages to the OS.
+   */
   constructor(pool: PagePool, discarder: () => DiscardPages | null) {
     this.pool = pool;
     this.discarder = discarder;
@@ -41,7 +49,10 @@ export class PoolKeeper {
     return this.prefaultBytes > 0 || this.purgeBytes > 0;
   }
 
-  /** Plans the next steps; call it at equal intervals. The data can grow by at most `maxGrowthBytes` from now on. */
+  /**
+   * Computes how much to prefault or purge in the next steps. Call it at regular intervals. `maxGrowthBytes` is how
+   * much more the data is allowed to grow.
+   */
   plan(uptimeMs: number, maxGrowthBytes: number): void {
     const { usedBytes } = this.pool.sizes();
     const growthBytes = usedBytes - this.lastUsedBytes;
@@ -53,12 +64,12 @@ export class PoolKeeper {
     this.purgeBytes = this.pool.unusedBytes() - KEPT_BYTES;
   }
 
-  /** Announces that `bytes` bytes will be needed soon. */
+  /** Sets the prefault target, so that `bytes` bytes of free pages become resident in the next steps. */
   prepare(bytes: number): void {
     this.prefaultBytes = bytes - this.pool.sizes().readyBytes;
   }
 
-  /** Does one step, and returns the bytes that it has returned to the system. */
+  /** Performs one prefault or purge step. Returns the number of bytes released to the OS. */
   step(): number {
     const { pool } = this;
     if (this.prefaultBytes > 0) {

@@ -1,14 +1,16 @@
 /**
- * The segments of a pool. All buffers are reserved at the start, so every thread has them. *Opening* one commits it as
- * a whole and gives it the next segment number. So a segment never changes its size, and its views stay right.
+ * The segments of a pool. All buffers are reserved at startup, so every thread has a reference to them. *Opening* a
+ * buffer commits all of it and assigns it the next segment number. A segment therefore never changes size, and its
+ * views stay valid.
  *
  *   buffers   | page 0 | data: 16, 16, 32, 64 … 1024, 1024 … MiB | spare: 16, 16, 32 … MiB |
- *   buffer    | pages | their part of the page table |
- *   words     | open segments | open pages for data | open spare pages | … | from word 16: the buffer of each segment |
+ *   buffer    | pages | their page table entries |
+ *   words     | open segments | open data pages | open spare pages | … | from word 16: the buffer of each segment |
  *
- * Invariant 1: one thread at a time opens segments. The number of open ones rises before any page of a new one is free.
- * Invariant 2: data is opened only after a quarter as many spare pages, as far as the pool has them. So they are
- *              committed when the system begins to refuse.
+ * Invariant 1: one thread at a time opens segments. The count of open segments is incremented before any page of the
+ * new segment enters a free list.
+ * Invariant 2: before a data segment is opened, spare pages are opened up to a quarter of the data pages, if the pool
+ * has that many. So the spare pages are already committed when the OS runs out of memory.
  */
 import { commitBytes, PROCESS_ROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
 import { HEAP_ROOM_BYTES } from '../system-room.ts';
@@ -23,11 +25,11 @@ import {
 } from './arena-layout.ts';
 import { PageTable, SegmentViews } from './segment-views.ts';
 
-/** It holds what an arena sets aside for an ordinary command. */
+/** Size of the first segment: enough for the pages that an arena sets aside for an ordinary command. */
 const FIRST_SEGMENT_BYTES = 16 * 2 ** 20;
-/** The open spare pages, as a share of those for data. */
+/** The target ratio of open spare pages to open data pages. */
 export const SPARE_SHARE = 1 / 4;
-/** The most that the segments of a pool without spare pages hold. Page 0 and the first GiB take eight numbers. */
+/** The maximum size of a pool without spare pages. Page 0 and the first GiB together use eight segment numbers. */
 export const MAX_POOL_BYTES = (MAX_SEGMENTS - 7) * SEGMENT_BYTES;
 
 const OPEN = 0;
@@ -38,23 +40,23 @@ const BUFFERS = 16;
 export interface SegmentMemory {
   segmentWords: SharedArrayBuffer;
   segments: SharedArrayBuffer[];
-  /** The pages of each buffer. */
+  /** The number of pages in each buffer. */
   segmentPages: number[];
-  /** The buffers from this one on are spare. */
+  /** The index of the first buffer that contains spare pages. All later buffers are also spare. */
   firstSpare: number;
 }
 
 let usesLibc = false;
 
 /**
- * Makes the pools that this thread creates from now on take their segments from the C library, which commits them at
- * once. That is the only way to huge pages without `node:ffi`.
+ * Makes pools that this thread creates from now on allocate their segments through libc, which commits them
+ * immediately. This is the only way to get huge pages without `node:ffi`.
  */
 export function takeSegmentsFromLibc(): void {
   usesLibc = true;
 }
 
-/** See createPoolMemory. */
+/** Reserves the segment buffers of a new pool. See createPoolMemory for the parameters and errors. */
 export function createSegments(dataBytes: number, spareBytes: number): SegmentMemory {
   const data = [PAGE_BYTES, ...segmentSizes(dataBytes)];
   const segmentPages = [...data, ...segmentSizes(spareBytes)].map((bytes) => bytes / PAGE_BYTES);
@@ -70,7 +72,10 @@ export function createSegments(dataBytes: number, spareBytes: number): SegmentMe
   return { segmentWords, segments, segmentPages, firstSpare: data.length };
 }
 
-/** Each segment is as long as all before it, so at most half of what is committed lies in the newest one. */
+/**
+ * Splits `allBytes` into segment sizes. Each segment is as large as all previous segments together, up to 1 GiB, so the
+ * newest segment accounts for about half of the committed memory at most.
+ */
 function segmentSizes(allBytes: number): number[] {
   const sizes: number[] = [];
   const total = Math.ceil(allBytes / SLAB_BYTES) * SLAB_BYTES;
@@ -97,14 +102,14 @@ export class PoolSegments {
   readonly view = new SegmentViews<DataView>(this.follow);
   private readonly tableParts = new SegmentViews<Int32Array>(this.follow);
   readonly table = new PageTable(this.tableParts);
-  /** The pages of all buffers for data, open or not, and of all spare ones. */
+  /** The total number of pages in all data buffers and in all spare buffers, whether open or not. */
   readonly maxDataPages: number;
   readonly maxSparePages: number;
   private readonly memory: SegmentMemory;
   private readonly words: Int32Array;
   private readonly onOpen: (page: number, pages: number) => void;
 
-  /** `onOpen` gets the pages of each segment that this thread opens. */
+  /** `onOpen` is called with the page range of each segment that this thread opens. */
   constructor(memory: SegmentMemory, onOpen: (page: number, pages: number) => void) {
     const sum = (all: number[]): number => all.reduce((total, pages) => total + pages, 0);
     this.memory = memory;
@@ -115,7 +120,10 @@ export class PoolSegments {
     this.follow();
   }
 
-  /** True if other threads have opened segments that this one has not fetched. It is a hint. */
+  /**
+   * True if other threads have opened segments for which this thread has no views yet. The read is not atomic, so the
+   * result is only a hint.
+   */
   get isBehind(): boolean {
     return this.words[OPEN] !== this.u8.length;
   }
@@ -132,12 +140,15 @@ export class PoolSegments {
     return this.words[BUFFERS + Math.floor(page / PAGES_PER_SEGMENT)] >= this.memory.firstSpare;
   }
 
-  /** Returns the pages of the longest segment for data that is not open, or 0. */
+  /** Returns the size in pages of the largest unopened data segment, or 0 if all are open. */
   longestClosed(): number {
     return Math.max(0, ...this.closed(false).map((buffer) => this.memory.segmentPages[buffer]));
   }
 
-  /** Opens the shortest segment for data that has `pages` pages. Returns false if there is none to be had. */
+  /**
+   * Opens the smallest unopened data segment of at least `pages` pages, after the spare segments that invariant 2
+   * requires. Returns false if there is no such segment or the memory cannot be committed.
+   */
   open(pages: number): boolean {
     const { segmentPages } = this.memory;
     const buffer = this.closed(false).find((one) => segmentPages[one] >= pages);
@@ -147,7 +158,7 @@ export class PoolSegments {
     return this.openBuffer(buffer);
   }
 
-  /** Returns the buffers that are not open, the shortest first. */
+  /** Returns the indexes of the unopened data or spare buffers, smallest buffer first. */
   private closed(isSpare: boolean): number[] {
     const { segmentPages, firstSpare } = this.memory;
     const open = this.words.subarray(BUFFERS, BUFFERS + this.words[OPEN]);
@@ -170,18 +181,19 @@ export class PoolSegments {
     return true;
   }
 
-  /** Returns the bytes that must stay free when the open data pages or spare pages grow to `pages`. */
+  /** Returns how many bytes must remain available to the process when the open data or spare pages grow to `pages`. */
   private roomToLeave(pages: number): number {
     if (pages * PAGE_BYTES > FIRST_SEGMENT_BYTES) return PROCESS_ROOM_BYTES;
-    // The pool with spare pages holds the keys, and a server is useless without its first segments. Other pools hold
-    // tables, some of them one per shard, whose first segments together could take all the memory of the heap.
+    // The pool with spare pages stores the keys, and the server is useless without its first segments, so they need no
+    // headroom. Other pools store tables, some of them one per shard, whose first segments together could leave no
+    // memory for the JavaScript heap.
     return this.maxSparePages > 0 ? 0 : HEAP_ROOM_BYTES;
   }
 
   private addViews(buffer: number): void {
     const segment = this.memory.segments[buffer];
     const pages = this.memory.segmentPages[buffer];
-    // A buffer that can grow comes from the system and not from the C library, so it begins on a page.
+    // A growable buffer is mapped directly from the OS rather than allocated by libc, so it is already page-aligned.
     const lead = segment.growable ? 0 : SEGMENT_LEAD_BYTES;
     const bytes = pages * PAGE_BYTES;
     this.i32.add(new Int32Array(segment, lead, bytes / 4));

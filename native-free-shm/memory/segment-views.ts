@@ -1,15 +1,17 @@
 /**
- * Arrays with one view of each segment of a pool, by segment number. Another thread may open a segment at any time, and
- * handles into it come by many ways: under latches, through logs, and to readers that take no lock. So nobody has to
- * ask for new segments. An index that the array lacks reaches a getter of its prototype, which fetches them
- * (rule "no view is stale").
+ * Arrays with one view per segment of a pool, indexed by segment number. Another thread may open a segment at any time,
+ * and handles into it reach this thread on many paths: under latches, through logs, and in lock-free reads. Views are
+ * therefore created on demand: reading a missing index falls through to a getter on the prototype, which creates the
+ * missing views (rule "no view is stale").
  *
- * An element that is there costs what it does in any array. But V8 compiles a place that has once reached the getter
- * to a load that takes ten times as long, so latches and locks call `PagePool.follow` to be there first.
+ * Reading an existing element costs the same as in any array. But once a call site has hit the getter, V8 compiles it
+ * to a load that is ten times slower, so latches and locks call `PagePool.follow` to create the views in advance.
  */
 import { MAX_SEGMENTS, PAGE_INDEX_MASK, PAGE_SEGMENT_SHIFT, SEGMENT_SHIFT } from './arena-layout.ts';
 
-/** The views of one kind. Its length, and so a loop over it, has only the segments that were fetched. */
+/**
+ * The segment views of one type. `length` and iteration cover only the segments whose views this thread has created.
+ */
 export class SegmentViews<View> extends Array<View> {
   private readonly follow: () => void;
 
@@ -29,19 +31,22 @@ export class SegmentViews<View> extends Array<View> {
     this.follow = follow;
   }
 
-  /** Appends a view. `push` would meet the getter. */
+  /** Appends a view. `push` cannot be used, because the assignment would hit the prototype's getter. */
   add(view: View): void {
     Object.defineProperty(this, this.length, { value: view, writable: true, enumerable: true, configurable: true });
   }
 }
 
-/** Returns the view for a handle that may be any number, or undefined. It fetches no segment. */
+/**
+ * Returns the view of the segment that a possibly invalid handle points to, or undefined if this thread has no such
+ * view. Never creates views.
+ */
 export function guessWords(segments: readonly Int32Array[], handle: number): Int32Array | undefined {
   const segment = handle >>> SEGMENT_SHIFT;
   return segment < segments.length ? segments[segment] : undefined;
 }
 
-/** The words of each page, see PAGE_FIELDS. Each segment has those of its own pages. */
+/** The page table: PAGE_WORDS words per page, see PAGE_FIELDS. Each segment stores the entries of its own pages. */
 export class PageTable {
   readonly parts: readonly Int32Array[];
 

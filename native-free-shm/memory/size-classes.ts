@@ -48,8 +48,8 @@ export function blockBytesFor(bytes: number): number {
 }
 
 /**
- * Greatest ratio of the memory that a block takes (its share of a slab, or its pages) to the requested bytes, which
- * count as 16 or more.
+ * The worst-case ratio of the memory that a block occupies (its share of a slab, or its pages) to the requested size.
+ * Requests count as at least 16 bytes.
  */
 export const WORST_INFLATION = worstInflation();
 

@@ -1,20 +1,23 @@
 /**
- * Old versions of an arena's blocks, for any number of readers. Each reader has an epoch, and sees the blocks as they
- * were when it began.
+ * Multi-version storage (MVCC) of an arena's blocks for any number of snapshot readers. Each reader has an epoch and
+ * sees the blocks as they were when it began.
  *
- *   table     block handle ──► newest version ──► older version …        a version has the bytes before the first change in its epoch
- *   readers   oldest ◄──► … ◄──► newest                                  each lists the versions that no newer reader needs
+ *   table     block handle ──► newest version ──► older version …
+ *             a version stores the block's contents before the first change in its epoch
+ *   readers   oldest ◄──► … ◄──► newest
+ *             each reader owns a list of the versions that no newer reader needs
  *
- * A change costs at most one copy, however many readers there are. When a reader ends, each of its versions goes to the
- * next older reader, or is freed. So a long reader keeps one version of a block, also while short readers come and go.
- * A *mark* is a version without bytes: it tells that something with a number has changed.
+ * A change costs at most one copy, regardless of the number of readers. When a reader ends, each of its versions is
+ * passed to the next older reader or freed. So a long-running reader retains one version per block, even while short
+ * readers begin and end. A *mark* is a version without contents; it records that the object with a caller-defined id
+ * has changed.
  *
- * The versions share the store of the CopyOnWriteStore, which gets all changes from here. One object per thread and
- * shard; everything runs under the shard's latch.
+ * Versions are allocated in the arena of the CopyOnWriteStore, to which this class also forwards all changes. There is
+ * one object per thread and shard; everything runs under the shard's latch.
  *
- * Invariant 1: a reader sees the oldest version whose epoch is not before its own. If there is none, the block is
- *              unchanged.
- * Invariant 2: no change waits or fails for a reader. If space runs out, readers end, always the oldest first.
+ * Invariant 1: a reader sees the oldest version whose epoch is at least the reader's epoch. If there is none, the block
+ * is unchanged.
+ * Invariant 2: no change waits or fails because of a reader. If memory runs out, readers are aborted, oldest first.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -31,7 +34,10 @@ import { type CopyOnWriteStore, hashOfHandle } from './copy-on-write-store.ts';
 const WORD = { table: 0, oldest: 1, newest: 2, ended: 3, oldestEpoch: 4, needed: 5, limit: 6, readers: 7 } as const;
 export const BLOCK_VERSION_WORDS = 8;
 
-/** Int32 words of the records. Both have a Float64 epoch in words 4 and 5. `id` and `kind` are the key in the table. */
+/**
+ * Int32 word offsets in version and reader records. Both store a Float64 epoch in words 4 and 5. `id` and `kind` form a
+ * version's hash table key.
+ */
 const VERSION = { hash: 0, keyBytes: 1, id: 2, kind: 3, older: 6, next: 7, copy: 8, bytes: 9, isHeld: 10 } as const;
 const READER = { older: 0, newer: 1, first: 2, granules: 3 } as const;
 const EPOCH_BYTE = 16;
@@ -40,9 +46,9 @@ const KEY_BYTES = 8;
 const GRANULE_BYTES = 16;
 const BLOCK = 0;
 const MARK = 1;
-/** The space to reserve besides a copy: for its record, and for growth of the table. */
+/** Bytes to reserve in addition to a block copy, for its version record and for growth of the hash table. */
 const RECORD_CAPACITY_BYTES = 512 * 1024;
-/** The words of the other shards are read after this many new bytes. */
+/** The memory limit is checked once per this many new bytes, because the check reads the words of all shards. */
 const BYTES_PER_CHECK = 16 * 1024;
 
 /** Keeps old versions of a shard's blocks for its open readers. The caller must hold the shard's latch. */
@@ -58,7 +64,8 @@ export class BlockVersions implements CaptureSink {
   private uncheckedBytes = 0;
 
   /**
-   * Becomes the capture sink of `live` on this thread. `allWords` has the words of all shards, which share one limit.
+   * Installs this object as the capture sink of `live` on this thread. `allWords` contains the control words of all
+   * shards, which share one memory limit.
    */
   constructor(live: Arena, file: CopyOnWriteStore, allWords: readonly Float64Array[], shard: number) {
     this.live = live;
@@ -103,13 +110,15 @@ export class BlockVersions implements CaptureSink {
     return this.words[WORD.needed];
   }
 
-  /** Returns true if a reader that has not called `end` was ended by force. */
+  /**
+   * Returns true if the reader with this epoch has been aborted. Valid only if that reader has not called `end` itself.
+   */
   hasEnded(epoch: number): boolean {
     const oldest = this.words[WORD.oldestEpoch];
     return oldest === 0 || oldest > epoch;
   }
 
-  /** True while a snapshot for a file keeps old bytes, too. */
+  /** True while a file snapshot (the CopyOnWriteStore) is also capturing old block contents. */
   get isFileCapturing(): boolean {
     return this.file.isCapturing;
   }
@@ -125,7 +134,7 @@ export class BlockVersions implements CaptureSink {
   begin(epoch: number, limitBytes: number): number {
     const { words } = this;
     if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
-    // The CopyOnWriteStore and the logs need pages, too.
+    // Use at most an eighth of the pool, because the CopyOnWriteStore and the logs also need pages.
     words[WORD.limit] = Math.min(limitBytes, this.store.pool.capacityBytes / 8);
     const reader = this.newRecord(epoch);
     this.link(words[WORD.newest], reader);
@@ -143,7 +152,7 @@ export class BlockVersions implements CaptureSink {
     words[WORD.oldestEpoch] = this.epochOf(words[WORD.oldest]);
   }
 
-  /** Ends an open reader. `collect` frees what it kept. */
+  /** Ends an open reader. Its versions are freed or passed on later, by `collect`. */
   end(reader: number): void {
     const { words } = this;
     this.link(this.get(reader, READER.older), this.get(reader, READER.newer));
@@ -164,8 +173,8 @@ export class BlockVersions implements CaptureSink {
   }
 
   /**
-   * Returns true if the readers keep too much. Shards with an older reader do not count: it has ended here, and will
-   * soon end there.
+   * Returns true if the readers of all shards together retain more than the limit. Shards whose oldest reader is older
+   * than this shard's are not counted: that reader has already ended here, and will soon end there.
    */
   private isOverLimit(): boolean {
     const { words } = this;
@@ -183,7 +192,10 @@ export class BlockVersions implements CaptureSink {
     return this.table.find(this.words[WORD.table], hashOfHandle(id), this.key, 0, KEY_BYTES);
   }
 
-  /** Adds a version that keeps `bytes` bytes. Returns it, or 0 if no reader needs one. */
+  /**
+   * Adds a version that accounts for `bytes` bytes, and returns its handle. Returns 0 if no reader needs a new version,
+   * or if memory has run out, which aborts all readers.
+   */
   private add(id: number, kind: number, bytes: number): number {
     const { words, table } = this;
     const reader = words[WORD.newest];
@@ -218,7 +230,10 @@ export class BlockVersions implements CaptureSink {
     this.uncheckedBytes += bytes;
   }
 
-  /** Returns the handle in the store of the bytes that an open reader sees, or 0 if the arena itself has them. */
+  /**
+   * Returns the store handle of the block copy that the open reader with this epoch must read, or 0 if it must read the
+   * live block.
+   */
   copyOf(handle: number, epoch: number): number {
     let copy = 0;
     for (let v = this.newest(handle, BLOCK); this.epochOf(v) >= epoch; v = this.get(v, VERSION.older))
@@ -235,7 +250,10 @@ export class BlockVersions implements CaptureSink {
     return this.epochOf(this.newest(id, MARK)) >= epoch;
   }
 
-  /** Passes on or frees up to `budget` versions of an ended reader. Returns true if there are more. */
+  /**
+   * Processes up to `budget` versions of an ended reader: passes each to the next older reader if that reader needs it,
+   * and otherwise frees it. Returns true if more work remains.
+   */
   collect(budget: number): boolean {
     const { words } = this;
     const reader = words[WORD.ended];
@@ -293,7 +311,8 @@ export class BlockVersions implements CaptureSink {
 
   allocated(handle: number): void {
     if (this.file.isCapturing) this.file.allocated(handle);
-    // An empty version saves the copy at the next change. For a short block it would cost as much as the copy.
+    // Add an empty version for a new long block, so that its next change is not copied. For a short block the version
+    // record would cost as much as the copy.
     if (this.readers > 0 && this.live.blockBytes(handle) > MAX_SMALL_BYTES) this.add(handle, BLOCK, 0);
   }
 
@@ -306,7 +325,10 @@ export class BlockVersions implements CaptureSink {
     this.changing(handle, buf, start, bytes);
   }
 
-  /** Copies a short block, so that its memory can be used again. A long one stays in the arena. */
+  /**
+   * Preserves a block that is being released. A short block is copied, so that its memory can be reused; a long block
+   * stays allocated in the arena.
+   */
   releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
     if (bytes <= MAX_SMALL_BYTES) this.keepBytes(handle, buf, start, bytes);
     else if (this.hold(handle, bytes)) return true;

@@ -7,7 +7,7 @@ import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
 
 /** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
-  // ---- set by `open`: the block's bytes begin at `byte` of these views, at word `byte >> 2` of `i32`
+  // ---- set by `open`: the block starts at offset `byte` of `buf` and `view`, and at index `byte >> 2` of `i32`
   buf: Buffer;
   view: DataView;
   i32: Int32Array;
@@ -19,13 +19,13 @@ export abstract class BlockView {
     this.i32 = arena.i32[0];
   }
 
-  /** Sets the fields above to a block. */
+  /** Points `buf`, `view`, `i32` and `byte` at the block with this handle. */
   abstract open(handle: number): void;
-  /** Returns a second view of the same state, with fields of its own. */
+  /** Returns an independent view of the same state, so that two blocks can be open at once. */
   abstract another(): BlockView;
 }
 
-/** Blocks as they are now. Used under the shard's latch. */
+/** A view of the current contents of blocks. The caller must hold the shard's latch. */
 export class LiveView extends BlockView {
   private readonly arena: Arena;
 

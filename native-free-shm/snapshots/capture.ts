@@ -1,11 +1,12 @@
 /**
- * Receives the old bytes of blocks before they change: for snapshots and for the undo of scripts.
+ * Receives the old contents of blocks before they are modified, for snapshots and for rolling back scripts.
  *
- * While the control word `capture` of an arena is not 0, every thread that changes the arena calls its own sink
- * (Arena.captureSink) before each allocation, change and release, under the shard's latch.
+ * While an arena's control word `capture` is not 0, every thread that modifies the arena notifies its own sink
+ * (Arena.captureSink) of each allocation, modification and release, under the shard's latch.
  *
- * Invariant 1: a block allocated during a capture has no old bytes; a sink may ignore its changes.
- * Invariant 2: a held block keeps its handle and bytes until the sink calls Arena.releaseHeld.
+ * Invariant 1: a block allocated during a capture has no old contents; a sink may ignore its modifications.
+ * Invariant 2: a block whose release the sink has deferred keeps its handle and contents until the sink calls
+ * Arena.releaseHeld.
  */
 export interface CaptureSink {
   /** Reports that a block was allocated. */
@@ -18,8 +19,8 @@ export interface CaptureSink {
   /** Works like `changing`, but only `partBytes` bytes from `offset` on may change. */
   changingPart(handle: number, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void;
   /**
-   * Reports that the block is about to be released. Returns true if the sink keeps it and calls Arena.releaseHeld
-   * later.
+   * Reports that the block is about to be released. Returns true to defer the release; the sink must then call
+   * Arena.releaseHeld later.
    */
   releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean;
 }

@@ -1,18 +1,19 @@
 /**
- * Keeps what an arena held when a snapshot began: copies the old bytes of a block before they change, and keeps
- * released blocks. SnapshotView reads the structures as they were.
+ * Preserves the state of an arena at the start of a snapshot: copies each block before its first modification, and
+ * defers the release of blocks. SnapshotView reads the preserved state.
  *
- *   store       an arena for copies of blocks and a hash table of notes, by block handle
- *   note        | hash | 4, bit 24 HELD | handle of the copy in the store, 0 = none | block handle (the key) |      16 bytes
- *               a copy: the block has changed since · HELD: the block was released but is still in the arena, unchanged
- *               ·
- *               neither: the block was allocated after the snapshot began
- *   words       Int32: | table of notes | granules reported to the gauge |    Float64 from byte 8: | bytes of held blocks | … |
+ *   store   an arena with the block copies and a hash table of entries, keyed by block handle
+ *   entry   | hash | 4, bit 24 HELD | handle of the copy in the store, 0 = none | block handle (key) |    16 bytes
+ *           with a copy: the block has been modified since the snapshot began
+ *           HELD:        the block was released, but is still in the arena, unmodified
+ *           neither:     the block was allocated after the snapshot began
+ *   words   Int32: | table root | granules reported to the gauge |    Float64 from byte 8: | held bytes | … |
  *
- * One object per thread and shard; everything runs under the shard's latch.
+ * There is one object per thread and shard; everything runs under the shard's latch.
  *
- * Invariant 1: a block that existed at the beginning and has no note is unchanged, unless the snapshot has given up.
- * Invariant 2: a note with a copy or HELD stays until the end, even if the handle is used again.
+ * Invariant 1: a block that existed when the snapshot began and has no entry is unmodified, unless the snapshot has
+ * failed (`hasGivenUp`).
+ * Invariant 2: an entry with a copy or with HELD remains until the snapshot is cleared, even if the handle is reused.
  */
 import { Arena, ArenaFullError, type ArenaMemory, createArenaIn } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -27,13 +28,13 @@ const KEY_AT = 12;
 const KEY_BYTES = 4;
 const HELD = 1 << 24;
 const WORDS_BYTES = 56;
-/** Float64 words. "Others" are the readers of block-versions.ts. */
+/** Indexes of the Float64 words. "Others" refers to the readers of block-versions.ts, which share the store. */
 const CAPTURING = 1;
 const STORED_BY_OTHERS = 2;
 const HELD_BY_OTHERS = 3;
 const REQUESTED_GRANULES = 4;
 const HAS_GIVEN_UP = 5;
-/** The space to reserve besides a copy: for its note, and for growth of the table. */
+/** Bytes to reserve in addition to a block copy, for its entry and for growth of the hash table. */
 const NOTE_CAPACITY_BYTES = 512 * 1024;
 
 export interface CopyOnWriteMemory {
@@ -42,8 +43,8 @@ export interface CopyOnWriteMemory {
 }
 
 /**
- * Creates the memory for the old bytes of one arena. A change cannot be refused when they are copied, so they may use
- * spare pages.
+ * Creates the copy-on-write memory for one arena. It may use the pool's spare pages, because the write that triggers a
+ * copy can no longer be rejected.
  */
 export function createCopyOnWriteMemory(pool: PoolMemory): CopyOnWriteMemory {
   return { store: createArenaIn(pool, true), words: new SharedArrayBuffer(WORDS_BYTES) };
@@ -75,7 +76,8 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   /**
-   * Returns an Arena over the store for another user on this thread. Its blocks do not count as those of the snapshot.
+   * Returns an Arena over the store for another user on this thread (block-versions.ts). Blocks allocated through it
+   * are not counted as the snapshot's memory.
    */
   shareStore(): Arena {
     const store = new Arena(this.memory.store);
@@ -93,7 +95,10 @@ export class CopyOnWriteStore implements CaptureSink {
     return this.counts[CAPTURING] !== 0;
   }
 
-  /** True if there was no memory for old bytes. The snapshot must not be read then, but be ended and cleared. */
+  /**
+   * True if the snapshot has failed because there was no memory for a copy. It must then not be read, but `end` and
+   * `clear` must still be called.
+   */
   get hasGivenUp(): boolean {
     return this.counts[HAS_GIVEN_UP] !== 0;
   }
@@ -103,7 +108,7 @@ export class CopyOnWriteStore implements CaptureSink {
     if (this.words[0] !== 0) throw new Error('snapshot: the last one has not been cleared');
     this.counts[HAS_GIVEN_UP] = 0;
     try {
-      // A reservation would set megabytes aside, also in a shard that does not change.
+      // Allocate without `reserve`, which would set aside megabytes even for a shard that is never modified.
       this.words[0] = this.table.create();
     } catch (error) {
       if (!(error instanceof ArenaFullError)) throw error;
@@ -114,7 +119,7 @@ export class CopyOnWriteStore implements CaptureSink {
     this.live.beginCapture();
   }
 
-  /** Stops keeping old bytes; `clear` then frees them. */
+  /** Stops capturing. Call `clear` afterwards to free the preserved blocks. */
   end(): void {
     this.counts[CAPTURING] = 0;
     this.live.endCapture();
@@ -122,8 +127,8 @@ export class CopyOnWriteStore implements CaptureSink {
   }
 
   /**
-   * Announces a change that would keep `bytes` old bytes. If they exceed the gauge's bound, it is full until they fit
-   * or until `end`.
+   * Announces a pending write that would preserve `bytes` bytes. If that would exceed the gauge's bound, the gauge
+   * reports that it is full until the bytes fit or `end` is called.
    */
   requestCapacity(bytes: number): void {
     const granules = granulesOf(bytes);
@@ -136,7 +141,10 @@ export class CopyOnWriteStore implements CaptureSink {
     this.counts[REQUESTED_GRANULES] = 0;
   }
 
-  /** Frees up to `budget` buckets of notes and what they keep. Returns true if there is more. Call after `end`. */
+  /**
+   * Frees the entries of up to `budget` hash buckets, and the blocks that they preserve. Returns true if more remain.
+   * Call it after `end`.
+   */
   clear(budget: number): boolean {
     if (this.words[0] === 0) return false;
     const more = this.table.releaseStep(this.words[0], budget, this.releaseNote);
@@ -168,12 +176,15 @@ export class CopyOnWriteStore implements CaptureSink {
     this.store.release(note);
   };
 
-  /** Returns the bytes that the snapshot uses: copies, notes, and blocks that would otherwise be free. */
+  /** Returns the bytes that the snapshot uses: copies, table entries, and blocks whose release is deferred. */
   keptBytes(): number {
     return this.store.liveBytes() - this.counts[STORED_BY_OTHERS] + this.counts[0];
   }
 
-  /** Returns the bytes of blocks that are released but stay in the arena for any snapshot. */
+  /**
+   * Returns the bytes of released blocks that stay allocated in the live arena for this snapshot or for the readers of
+   * block-versions.ts.
+   */
   heldBytes(): number {
     return this.counts[0] + this.counts[HELD_BY_OTHERS];
   }
@@ -189,7 +200,7 @@ export class CopyOnWriteStore implements CaptureSink {
     return this.table.find(this.words[0], hashOfHandle(handle), this.key, 0, KEY_BYTES);
   }
 
-  /** Returns the handle of the block's copy in the store, or 0 if the arena itself has the old bytes. */
+  /** Returns the store handle of the block's copy, or 0 if the live block still has its old contents. */
   copyOf(handle: number): number {
     const note = this.noteOf(handle);
     return note === 0 ? 0 : this.store.i32[note >>> SEGMENT_SHIFT][((note & OFFSET_MASK) << 2) + 2];
@@ -246,7 +257,10 @@ export class CopyOnWriteStore implements CaptureSink {
     return false;
   }
 
-  /** Gives up, and returns false, if the store is full. Writes wait long before that, unless one block is too long. */
+  /**
+   * Reserves store memory for a copy of `bytes` bytes. If the store is full, marks the snapshot as failed and returns
+   * false. Writes are throttled long before that, unless a single block is too large.
+   */
   private reserve(bytes: number): boolean {
     if (!this.hasGivenUp && !this.store.reserve(bytes + NOTE_CAPACITY_BYTES)) this.counts[HAS_GIVEN_UP] = 1;
     return !this.hasGivenUp;
@@ -255,7 +269,7 @@ export class CopyOnWriteStore implements CaptureSink {
   private countKept(): void {
     const { pool } = this.store;
     if (pool.isTight) {
-      // The spare pages are not enough for a reservation in every shard.
+      // Release the reservation immediately, because the spare pages cannot cover a reservation in every shard.
       this.store.returnFreePages();
       this.gauge?.lowerBound(pool.shareBytes);
     }
@@ -269,7 +283,7 @@ export function hashOfHandle(handle: number): number {
   return Math.imul(mixed ^ (mixed >>> 13), 0x297a2d39) | 0;
 }
 
-/** Blocks as they were when the snapshot began. Used under the latch. */
+/** A view of blocks as they were when the snapshot began. The caller must hold the shard's latch. */
 export class SnapshotView extends BlockView {
   private readonly live: Arena;
   private readonly snapshot: CopyOnWriteStore;

@@ -20,7 +20,10 @@ const GRANULE_BYTES = 16;
 export class SnapshotMemoryGauge {
   private readonly words: Int32Array;
   private readonly at: number;
-  /** Called under a latch whenever memory is added beyond the bound. Returns true if that was not known. */
+  /**
+   * Called under a latch whenever memory is added beyond the bound. Returns true if the condition is new, which
+   * increments `timesFull`.
+   */
   private readonly onFull: () => boolean;
 
   /** Uses SNAPSHOT_GAUGE_WORDS words of `words` from `at` on. */
@@ -39,8 +42,8 @@ export class SnapshotMemoryGauge {
   }
 
   /**
-   * Counts granules that a write needs, and calls `onFull`. Returns false, and does neither, if they are within the
-   * bound.
+   * Registers the granules that a pending write needs, if they would exceed the bound: counts them as requested, calls
+   * `onFull` and returns true. Returns false, and does nothing, if they fit.
    */
   request(granules: number): boolean {
     const { words, at } = this;
@@ -51,7 +54,7 @@ export class SnapshotMemoryGauge {
     return true;
   }
 
-  /** Takes back granules for which `request` has returned true. */
+  /** Cancels a request for which `request` returned true. */
   withdraw(granules: number): void {
     Atomics.sub(this.words, this.at + REQUESTED, granules);
   }
@@ -60,7 +63,7 @@ export class SnapshotMemoryGauge {
     Atomics.store(this.words, this.at + BOUND, Math.min(Math.ceil(bytes / GRANULE_BYTES), 2 ** 31 - 1));
   }
 
-  /** Makes the bound at most `bytes`, if there is one. Any thread may call it. */
+  /** Lowers the bound to `bytes` if a higher bound is set. Any thread may call it. */
   lowerBound(bytes: number): void {
     const bound = Atomics.load(this.words, this.at + BOUND);
     const granules = Math.max(granulesOf(bytes), 1);

@@ -1,25 +1,27 @@
 /**
- * Undoes the changes of a script to one arena (rule "scripts can be undone", rule "announce before changing"). One
- * object per thread and arena; everything runs under one hold of the latch.
+ * Rolls back a script's changes to one arena (rule "scripts can be undone", rule "announce before changing"). There is
+ * one object per thread and arena; everything runs under a single acquisition of the latch.
  *
- *   begin ──► allocations are noted, blocks that change are copied, blocks that are released are held ──► keep, or undo
+ *   begin ──► allocations are recorded, modified blocks are copied, releases are deferred ──► keep, or undo
  *
- *   notes    by number:  handle | state: FRESH, OLD, HELD, LINE | offset and length of the old bytes | those of the line | slot
- *   slots    hash table: handle → number + 1; open addressing
- *   copies   old bytes, one after the other; those of long blocks have their own buffers
+ *   entries  by index:  handle | state: FRESH, OLD, HELD, LINE | offset and length of the block's copy
+ *            | offset and length of the line's copy | slot
+ *   slots    hash table with open addressing: handle → entry index + 1
+ *   copies   the old contents, concatenated; long blocks are copied into separate buffers
  *
- * If only a part of a longer block changes (a bucket of a table), its lines of 64 bytes are copied. A line is noted
- * under the handle of a block that would begin there. No other block can have this handle: the surrounding block is
- * live all the time.
+ * If only part of a larger block is modified (such as one bucket of a table), just the affected 64-byte lines are
+ * copied. A line is recorded under the handle that a block starting at that address would have. No other block can have
+ * this handle, because the enclosing block stays live throughout.
  *
- * The arena's own bookkeeping is never restored: undo copies old bytes back and releases new blocks, keep releases held
- * ones. Nothing is allocated per block: most scripts change a few small blocks, and must cost little more than their
- * changes.
+ * The arena's own bookkeeping is never restored: `undo` copies the old contents back and releases the new blocks, and
+ * `keep` performs the deferred releases. No object is allocated per block, because most scripts modify a few small
+ * blocks and the overhead must stay low.
  *
- * Invariant 1: between begin and keep or undo no block that existed at begin becomes free, so old handles stay valid.
- * Invariant 2: after a block is FRESH or OLD none of its lines is copied; so a line always has its oldest bytes, and is
- *              restored last.
- * Invariant 3: the sink of an active snapshot sees the same changes as without an undo log; it sees releases at keep.
+ * Invariant 1: between begin and keep or undo, no block that existed at begin is freed, so old handles stay valid.
+ * Invariant 2: once a block is FRESH or OLD, none of its lines is copied. So a line copy always has the oldest
+ * contents, and is restored last.
+ * Invariant 3: the sink of an active snapshot sees the same changes as without an undo log, except that it sees
+ * releases at keep.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -32,12 +34,12 @@ const LINE = 8;
 const FIRST_NOTES = 64;
 const FIRST_COPIES = 4096;
 const LINE_BYTES = 64;
-/** The size of one note in all arrays together. */
+/** The size of one entry, summed over all parallel arrays. */
 const NOTE_BYTES = 41;
 /** Blocks up to this size are copied whole, even if only a part changes. */
 const SHORT_BYTES = 256;
 const LONG_BYTES = 64 * 1024;
-/** Longer arrays are not kept for the next script. */
+/** Arrays that have grown beyond these sizes are discarded instead of being reused for the next script. */
 const KEPT_NOTES = 1 << 14;
 const KEPT_COPIES = 1 << 20;
 
@@ -71,7 +73,7 @@ export class UndoLog implements CaptureSink {
     this.makeCopies(FIRST_COPIES);
   }
 
-  /** The private memory that the notes and copies since `begin` use. */
+  /** The bytes of thread-private memory used by the entries and copies since `begin`. */
   get bytes(): number {
     return this.count * NOTE_BYTES + this.copied + this.longCopiedBytes;
   }
@@ -124,8 +126,8 @@ export class UndoLog implements CaptureSink {
   }
 
   /**
-   * Releases the blocks with this state without charging an account: the accounts have the releases already, or the
-   * caller restores them.
+   * Releases all blocks whose entry has the `state` flag, with accounting disabled: either the releases were already
+   * credited, or the caller restores the accounts.
    */
   private releaseAll(state: number): void {
     const { accounts } = this.arena;
@@ -146,9 +148,9 @@ export class UndoLog implements CaptureSink {
     if (this.handles.length > KEPT_NOTES) this.ensureCapacity(FIRST_NOTES);
   }
 
-  // ---- notes
+  // ---- entries
 
-  /** Resizes the arrays for `notes` notes, and keeps the existing ones. */
+  /** Resizes the parallel arrays to the given number of entries, preserving the existing entries. */
   private ensureCapacity(notes: number): void {
     const { count, handles, states, offsets, lengths, lineOffsets, lineLengths } = this;
     this.handles = new Int32Array(notes);
@@ -184,7 +186,7 @@ export class UndoLog implements CaptureSink {
     return this.slots[slot] === 0 ? 0 : this.states[this.slots[slot] - 1];
   }
 
-  /** Returns the number of the handle's note. Creates one without a state if there is none. */
+  /** Returns the index of the handle's entry, creating an entry with state 0 if there is none. */
   private noteOf(handle: number): number {
     let slot = this.slotFor(handle);
     if (this.slots[slot] !== 0) return this.slots[slot] - 1;
@@ -207,7 +209,7 @@ export class UndoLog implements CaptureSink {
     this.copyWords = new Int32Array(this.copies.buffer);
   }
 
-  /** Copies `bytes` bytes from `handle` on, a multiple of 16; returns their offset in `copies`. */
+  /** Appends the first `bytes` bytes (a multiple of 16) at `handle` to `copies`, and returns their offset there. */
   private copy(buf: Buffer, handle: number, bytes: number): number {
     const offset = this.copied;
     if (offset + bytes > this.copies.length) {
@@ -241,7 +243,7 @@ export class UndoLog implements CaptureSink {
   // ---- CaptureSink
 
   allocated(handle: number): void {
-    // Call noteOf first: it may replace the arrays.
+    // Call entryOf in a separate statement, because it may reallocate `states`.
     const note = this.noteOf(handle);
     this.states[note] |= FRESH;
     this.snapshot?.allocated(handle);

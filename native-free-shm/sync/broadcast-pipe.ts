@@ -1,24 +1,28 @@
 /**
- * A pipe from one thread to several readers, each of which gets all bytes. The slowest reader sets the pace.
+ * A byte pipe from one writer thread to several readers, each of which receives all bytes. The slowest reader applies
+ * backpressure to the writer.
  *
- *   Int32   | written | ended | progress | for each reader: read, gone |      counts of bytes wrap at 2^32
- *   bytes   a ring; its size is a power of two
+ *   Int32   | written | ended | progress | for each reader: read, gone |      byte counts wrap at 2^32
+ *   bytes   a ring buffer; its size is a power of two
  *
- * Invariant: bytes are overwritten only after all readers have read them or are gone.
+ * Invariant: bytes are overwritten only after every reader has read them or has been removed.
  */
 import { beginChange, isUnchanged } from './memory-order.ts';
 
 const WRITTEN = 0;
 const ENDED = 1;
-/** Counts reads and departures; the writer sleeps on it. */
+/** Incremented on every read and every removal of a reader. A blocked writer waits on this word. */
 const PROGRESS = 2;
 const FIRST_READER = 3;
 const READER_WORDS = 2;
 const READ = 0;
-/** The version of the reader's bytes. Its change begins when the reader is removed, and never ends. */
+/**
+ * Non-zero once the reader has been removed. It acts as a seqlock version (memory-order.ts) that removal makes odd
+ * permanently, which invalidates a read in progress.
+ */
 const GONE = 1;
 
-/** Results of `read` besides a number of bytes. */
+/** Special results of `read`: the writer has finished and all bytes were read, or this reader has been removed. */
 export const PIPE = { ended: -1, gone: -2 } as const;
 
 export interface PipeMemory {
@@ -76,12 +80,12 @@ export class BroadcastPipe {
     return bytes;
   }
 
-  /** Blocks until a reader has read or gone, for at most `ms`. Call it after `write` found the pipe full. */
+  /** Blocks for at most `ms` until a reader has read bytes or has been removed. Call it after `write` returned 0. */
   awaitCapacity(ms: number): void {
     Atomics.wait(this.words, PROGRESS, this.progress, ms);
   }
 
-  /** Tells the readers that nothing more will be written. */
+  /** Signals end of data to the readers. */
   end(): void {
     Atomics.store(this.words, ENDED, 1);
   }
@@ -92,7 +96,7 @@ export class BroadcastPipe {
     const hasEnded = Atomics.load(words, ENDED) !== 0;
     const start = words[wordOf(reader) + READ] & (ring.length - 1);
     const bytes = ring.copy(to, 0, start, Math.min(start + (this.unread(reader) >>> 0), ring.length));
-    // This check follows the copy: the bytes of a reader that was removed meanwhile may be overwritten.
+    // Check for removal after the copy, because the writer may overwrite the unread bytes of a removed reader.
     if (!isUnchanged(words, wordOf(reader) + GONE, 0)) return PIPE.gone;
     if (bytes === 0) return hasEnded ? PIPE.ended : 0;
     Atomics.add(words, wordOf(reader) + READ, bytes);

@@ -1,8 +1,9 @@
 /**
- * Removes what closed clients leave in shared memory: watches, requests of blocked clients, subscriptions. One client
- * may leave a hundred thousand, so they are removed in small steps, and the event loop runs after each millisecond.
+ * Removes the state that closed clients leave in shared memory: watched keys, blocking requests and subscriptions. One
+ * client may leave a hundred thousand items, so they are removed in small steps, yielding to the event loop after each
+ * millisecond.
  *
- * Invariant 1: what waits here marks, wakes and reaches no client. It may still be counted.
+ * Invariant 1: state that awaits cleanup never marks, wakes or delivers to a client. It may still appear in counts.
  * Invariant 2: no latch is held between two steps.
  */
 import type { Latch } from './latch.ts';
@@ -11,21 +12,21 @@ import type { Latch } from './latch.ts';
 export type CleanupSteps = Iterator<boolean, void>;
 
 /**
- * Takes the latch that a step needs. Returns false if it is busy; this thread is then woken when it is free. Polling
- * would rarely find the latch of a busy shard free.
+ * Tries to acquire the latch that a cleanup step needs. Returns false if it is busy; this thread's doorbell is then
+ * rung when the latch is released. Polling instead would rarely find a busy shard's latch free.
  */
 export function latchFor(latch: Latch): boolean {
-  // An operation of this thread may hold it. Then a later call succeeds.
+  // Do not enqueue if an operation of this thread holds the latch; a later call will succeed.
   return latch.tryAcquire() || (!latch.held() && latch.enqueue());
 }
 
 const SLICE_MS = 1;
 const STEPS_PER_CLOCK_READ = 16;
 
-/** Runs one thread's cleanups in slices of a millisecond, and retries those that met a busy latch. */
+/** Runs one thread's cleanups in time slices of a millisecond, and retries cleanups that found a latch busy. */
 export class DeferredCleanup {
   private items: CleanupSteps[] = [];
-  /** Items that met a busy latch. */
+  /** Cleanups that are waiting for a busy latch. */
   private busy: CleanupSteps[] = [];
   private readonly uptimeMs: () => number;
   private readonly soon: (run: () => void) => void;
@@ -41,10 +42,13 @@ export class DeferredCleanup {
     return this.items.length === 0 && this.busy.length === 0;
   }
 
-  /** Cleans up, immediately if there is little to do. Must not be called during an operation. */
+  /**
+   * Adds a cleanup and runs a time slice immediately, unless one is already scheduled. Must not be called during an
+   * operation.
+   */
   add(item: CleanupSteps): void {
     this.items.push(item);
-    // Items that come together share one slice.
+    // If a slice is already scheduled, this item shares it.
     if (!this.isScheduled) this.runSlice();
   }
 
@@ -58,8 +62,8 @@ export class DeferredCleanup {
   }
 
   /**
-   * Continues for one slice, also with items that met a busy latch. Called when this thread's doorbell rings, and
-   * periodically. Must not be called during an operation.
+   * Runs one time slice, including the cleanups that were waiting for a latch. Called when this thread's doorbell
+   * rings, and periodically. Must not be called during an operation.
    */
   work(): void {
     if (this.busy.length > 0) {
@@ -110,7 +114,7 @@ function runSteps(item: CleanupSteps): number {
   return MORE;
 }
 
-/** Runs all steps at once, for a command of the client itself. No step may need a latch. */
+/** Runs all steps of a cleanup synchronously, on behalf of the client's own command. No step may need a latch. */
 export function takeAll(item: CleanupSteps): void {
   while (item.next().done !== true);
 }

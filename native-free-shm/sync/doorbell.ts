@@ -1,5 +1,5 @@
 /*
- * Doorbell: wakes a sleeping thread without losing a wake-up.
+ * Doorbell: a futex-based notification that wakes a sleeping thread, its owner, without lost wake-ups.
  *
  * Layout (Int32Array words, DOORBELL_WORDS per doorbell = one cache line; `index` is the first word):
  *
@@ -11,14 +11,15 @@
  *     ▲ │ owner: compareExchange 0 → 1                    ▲
  *     │ └──────────► ASLEEP ──────────────────────────────┘  ring: exchange → 2 returned ASLEEP ⇒ notify
  *
- * Invariant 1: a ring is sticky. The word stays RUNG until the owner resets it, and the owner polls after every reset.
- *              So a poll that begins after ring() sees everything that the ringer published before ring().
- * Invariant 2: only the owner writes AWAKE and ASLEEP, and ASLEEP only by compare-exchange from AWAKE: it cannot miss a
- *              ring.
- * Invariant 3: only the ringer that turns ASLEEP into RUNG pays for the notify (6–12 µs).
- *              The notify may arrive when the owner sleeps again: then the owner wakes and polls needlessly.
- * Invariant 4: at most one waitAsync of the owner is pending. It has no timeout (timed ones leak platform tasks).
- * Invariant 5: a pending waitAsync does not keep the thread alive: the owner needs another ref'd handle.
+ * Invariant 1: the word stays RUNG until the owner resets it, and the owner polls after every reset. So a poll that
+ * begins after ring() sees everything that the ringer published before ring().
+ * Invariant 2: only the owner writes AWAKE and ASLEEP, and it writes ASLEEP only by compare-exchange from AWAKE, so it
+ * cannot miss a ring.
+ * Invariant 3: only the ringer that changes ASLEEP to RUNG pays for the notify (6–12 µs). The notify may arrive after
+ * the owner has gone back to sleep, which causes a spurious wake-up and poll.
+ * Invariant 4: the owner has at most one pending waitAsync. It has no timeout, because waits with a timeout leak
+ * platform tasks.
+ * Invariant 5: a pending waitAsync does not keep the thread alive, so the owner needs another ref'd handle.
  */
 
 import { fenceAfterWrite } from './memory-order.ts';
@@ -41,7 +42,9 @@ export class Doorbell {
   private readonly index: number;
   private poll: () => boolean = neverPoll;
   private listening = false;
-  /** True while a waitAsync promise is pending. It may be notified already, before its reaction has run. */
+  /**
+   * True while a waitAsync promise is pending, including after it has been notified but before its callback has run.
+   */
   private armed = false;
   private immediate: NodeJS.Immediate | null = null;
   private readonly onWake = (): void => {
@@ -81,7 +84,7 @@ export class Doorbell {
     this.pollSoon();
   }
 
-  /** Stops listening and leaves no pending wait in the engine. */
+  /** Stops listening, and resolves any pending waitAsync so that none remains registered in V8. */
   close(): void {
     this.listening = false;
     this.poll = neverPoll;

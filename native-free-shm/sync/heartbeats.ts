@@ -1,23 +1,25 @@
 /*
- * Heartbeats: show that the event loops of all threads run. Taking a latch writes nothing here: latch-watch.ts compares
- * the beats of a latch's holder instead.
+ * Heartbeats: per-thread counters that show whether each thread's event loop is running. Acquiring a latch writes
+ * nothing here; latch-watch.ts instead compares successive beat counts of the latch's holder.
  *
  * Layout (Int32Array words, HEARTBEAT_WORDS per thread number = one cache line, written by that thread):
  *
  *   word 0  number of beats (wraps)
- *   word 1  low 31 bits of the thread's clock in ms at its last beat, 0 = none yet, or it sleeps because there is
- *           nothing to do
- *   word 2  number of the thread's current task for log lines, 0 = unknown. Each beat sets it to 0.
+ *   word 1  low 31 bits of the thread's clock in ms at its last beat; 0 = no beat yet, or the thread is idle
+ *   word 2  id of the thread's current task, for log lines; 0 = unknown. Each beat resets it to 0.
  *
- * Invariant 1: a thread beats at the start of every batch, and in a long batch whenever it reads its clock again.
- * Invariant 2: no latch is held across a beat, except by one operation that is itself long.
+ * Invariant 1: a thread beats at the start of every batch, and during a long batch whenever it reads its clock again.
+ * Invariant 2: no latch is held across a beat, except by a single long-running operation.
  */
 
 export const HEARTBEAT_WORDS = 16;
 
 const TASK = 2;
 const MS_MASK = 0x7fffffff;
-/** If its heartbeat is older than this, a holder is descheduled or in long work, and spinning is useless. */
+/**
+ * If a latch holder's last beat is older than this, the holder is descheduled or in a long operation, so spinning for
+ * the latch is pointless.
+ */
 const FRESH_MS = 2;
 
 /** Writes and reads the heartbeats of all threads, by thread number. */
@@ -31,7 +33,7 @@ export class Heartbeats {
     this.index = index;
   }
 
-  /** Returns the task word of a thread, as an array of one. Only that thread writes it. */
+  /** Returns a one-element view of the word that stores a thread's current task id. Only that thread may write it. */
   taskWord(thread: number): Int32Array {
     const at = this.index + thread * HEARTBEAT_WORDS + TASK;
     return this.words.subarray(at, at + 1);
@@ -41,12 +43,12 @@ export class Heartbeats {
   beat(me: number, nowMs: number): void {
     const at = this.index + me * HEARTBEAT_WORDS;
     this.words[at] = (this.words[at] + 1) | 0;
-    // The value exceeds 32 bits: take the remainder first, keep 31 bits, and avoid 0.
+    // `nowMs` exceeds 32 bits, so reduce it modulo 2^31. Set the low bit, because 0 means idle.
     this.words[at + 1] = ((nowMs % 0x80000000) & MS_MASK) | 1;
     this.words[at + TASK] = 0;
   }
 
-  /** Marks the thread as idle: until its next beat it may sleep without being late. Only thread `me` may call it. */
+  /** Marks the thread as idle, so that `ageMs` reports 0 until its next beat. Only thread `me` may call it. */
   markIdle(me: number): void {
     this.words[this.index + me * HEARTBEAT_WORDS + 1] = 0;
   }
@@ -67,7 +69,10 @@ export class Heartbeats {
     return age > MS_MASK >>> 1 ? 0 : age;
   }
 
-  /** Returns true if `me` should spin for a latch that `holder` has. Compares two beats and reads no clock. */
+  /**
+   * Returns true if thread `holder` has beaten recently enough that thread `me` should keep spinning for its latch.
+   * Compares the two threads' last beat times instead of reading the clock.
+   */
   fresh(holder: number, me: number): boolean {
     const his = this.words[this.index + holder * HEARTBEAT_WORDS + 1];
     const mine = this.words[this.index + me * HEARTBEAT_WORDS + 1];

@@ -1,28 +1,30 @@
 /*
- * Latch priority: prevents starvation. An operation that failed several times to get all its latches requests the one
- * priority of the process and marks these latches as wanted; new operations leave them to it. Tickets give priority in
- * order of the requests.
+ * Latch priority: prevents starvation. An operation that has repeatedly failed to acquire all its latches requests the
+ * process-wide priority, which one thread has at a time, and marks those latches as wanted. New operations then do not
+ * acquire them. Priority is granted in FIFO order, as in a ticket lock.
  *
  * Layout (Int32Array words, LATCH_PRIORITY_WORDS in total; `index` is the first word, a multiple of 16):
  *
- *   word 0      next ticket (wraps)                        any thread, by add
- *   word 1      ticket that has priority (wraps)           the thread with priority, by add
+ *   word 0      next ticket (wraps)                    incremented by any thread
+ *   word 1      ticket that has priority (wraps)       incremented by the thread with priority
  *   2..15       unused
- *   16..79      thread number of ticket t at t & 63        written when the ticket is taken, cleared when its priority ends
+ *   16..79      thread number of ticket t at t & 63    set when the ticket is taken, cleared when its priority ends
  *
- * New operations read the word `wanted` in each latch's own cache line (latch.ts, word 3), which usually costs one
+ * New operations check the word `wanted` in each latch's own cache line (latch.ts, word 3), which usually costs one
  * plain read.
  *
  * Invariant 1: a thread has at most one ticket. There are at most 63 threads, so two live tickets never share a slot.
- * Invariant 2: a thread writes its slot, then reads word 1; the thread with priority advances word 1, then reads the
- *              slot. Both are sequentially consistent: either the next thread sees that it has priority, or it is
- *              woken.
- * Invariant 3: only latches of the thread with priority are marked as wanted, and end() unmarks all of them.
- * Invariant 4: the thread with priority waits without latches. Only threads that read `wanted` before the mark, at most
- *              62, overtake it.
+ * Invariant 2: a requesting thread writes its slot and then reads word 1; the thread with priority advances word 1 and
+ * then reads the slot. Both are sequentially consistent, so the next thread either sees that it has priority or is
+ * woken.
+ * Invariant 3: only the thread with priority marks latches as wanted, and end() unmarks all of them.
+ * Invariant 4: the thread with priority holds no latch while it waits. Only threads that read `wanted` before it was
+ * set, at most 62, can overtake it.
  *
- * Use, from the one place where a thread keeps waiting operations:
- *   if (!priority.request()) wait for the bell;  priority.want(latches, n);  if (!enqueueAll(latches, n, bell)) wait for the bell;
+ * Usage, in the one place where a thread queues its waiting operations:
+ *   if (!priority.request()) wait for the doorbell
+ *   priority.want(latches, n)
+ *   if (!enqueueAll(latches, n, doorbell)) wait for the doorbell
  *   priority.end();  run the operation;  releaseAll(latches, n)
  */
 import type { Doorbell } from './doorbell.ts';
@@ -57,8 +59,9 @@ export class LatchPriority {
   }
 
   /**
-   * Returns true if this thread has priority. Otherwise it is queued and will be woken when it has priority; then call
-   * again. A ticket cannot be given back: if it is no longer needed, call end() as soon as request() returns true.
+   * Requests priority, and returns true if this thread has it. Otherwise the thread is queued, and must call again when
+   * its doorbell rings. A request cannot be cancelled: if priority is no longer needed, call end() as soon as request()
+   * returns true.
    */
   request(): boolean {
     const { words, index } = this;
@@ -81,8 +84,8 @@ export class LatchPriority {
   }
 
   /**
-   * Makes new operations leave the first `count` of `latches` to this thread until end(). Needs priority. Can be called
-   * again with others.
+   * Marks the first `count` of `latches` as wanted, so that other threads stop acquiring them until end(). Requires
+   * priority. May be called again to mark more latches.
    */
   want(latches: readonly Latch[], count: number): void {
     if (!this.mine()) throw new Error(`thread ${this.me} marks latches without priority`);
@@ -94,8 +97,9 @@ export class LatchPriority {
   }
 
   /**
-   * Unmarks the latches, wakes the threads that left them, and passes the priority on. Needs priority. Best called
-   * right after getting all latches (the release then wakes those threads once), or when giving up.
+   * Unmarks the wanted latches, wakes the threads that were waiting for them, and passes priority to the next ticket.
+   * Requires priority. Call it right after acquiring all latches (the release then wakes the waiting threads once), or
+   * when abandoning the operation.
    */
   end(): void {
     if (!this.mine()) throw new Error(`thread ${this.me} ends a priority that it does not have`);

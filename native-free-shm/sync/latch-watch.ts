@@ -1,21 +1,22 @@
 /*
- * LatchWatch: finds threads that hold latches for long, for the log. Long work under a latch is not an error: others
- * wait for it. The watch only reads latch words and heartbeats, so taking a latch costs nothing extra.
+ * LatchWatch: detects threads that hold latches for a long time, so that they can be logged. Long work under a latch is
+ * not an error; other threads simply wait. The watch only reads latch words and heartbeats, so it adds no cost to
+ * acquiring a latch.
  *
- * A latch that was never released is an error, which only its holder can detect: each thread calls `heldByMe` where it
- * must not hold any, at the start of an event loop iteration.
+ * A latch that is never released is a bug, which only its holder can detect: each thread calls `heldByMe` at the start
+ * of an event loop iteration, when it must hold no latch.
  *
- * Invariant 1: a hold continues only while every check finds the thread with some latch and with the same number of
- *              beats: its event loop has not run since the first of these checks.
- * Invariant 2: a check adds at most MAX_STEP_MS, so the time of a stopped process (SIGSTOP, a sleeping laptop) does not
- *              count.
+ * Invariant 1: the measured hold time keeps growing only while every check finds the thread holding some latch with an
+ * unchanged beat count, which means that its event loop has not run since the first of these checks.
+ * Invariant 2: each check adds at most MAX_STEP_MS, so time during which the process was suspended (SIGSTOP, a sleeping
+ * laptop) is not counted.
  */
 import type { Heartbeats } from './heartbeats.ts';
 import { type Latch, MAX_THREAD } from './latch.ts';
 
 const MAX_STEP_MS = 500;
 
-/** The time until the next report of the same hold grows by this factor. */
+/** After each report, the hold time that triggers the next report is multiplied by this factor. */
 const REPORT_FACTOR = 4;
 
 /** A thread that has held latches for long without an event loop iteration. */
@@ -44,7 +45,10 @@ export class LatchWatch {
   private readonly reportMs = new Float64Array(MAX_THREAD + 1);
   private lastCheckMs = Number.NaN;
 
-  /** `latches` are objects of the watching thread. Reports a hold after `firstReportMs`, then less and less often. */
+  /**
+   * `latches` must be the watching thread's own Latch objects. A long hold is first reported after `firstReportMs`, and
+   * then at exponentially growing intervals.
+   */
   constructor(latches: readonly Latch[], heartbeats: Heartbeats, firstReportMs: number) {
     this.latches = latches;
     this.heartbeats = heartbeats;
@@ -52,8 +56,8 @@ export class LatchWatch {
   }
 
   /**
-   * Checks the latches. Call it several times a second, with `nowMs` from a clock that does not jump. Returns a hold to
-   * report, or null.
+   * Samples the latches, and returns a long hold that is due to be reported, or null. Call it several times per second,
+   * with `nowMs` from a monotonic clock.
    */
   check(nowMs: number): LongHold | null {
     const stepMs = Number.isNaN(this.lastCheckMs) ? 0 : Math.min(Math.max(nowMs - this.lastCheckMs, 0), MAX_STEP_MS);

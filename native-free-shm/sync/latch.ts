@@ -1,46 +1,48 @@
 /*
- * Latch: one word that protects a shard. Its holder may read and write the shard's memory. While it has no holder, any
- * number of threads may *share* it, and only read. No thread blocks on it: a thread tries, spins for a moment, or
- * registers and is woken by the release. Only after `admitReaders` may a new holder have to wait, for reads of threads
- * that have no number.
+ * Latch: the readers-writer lock of a shard. The exclusive *holder* may read and write the shard's memory. While there
+ * is no holder, any number of *sharers* may hold the latch in shared mode, and only read. No thread blocks on a latch:
+ * a thread tries once, spins briefly, or registers as a waiter and is woken by the release. The exception is that after
+ * `admitReaders`, a new holder may block until reads by threads without a thread number (reader-flags.ts) have
+ * finished.
  *
- * A sharer raises a flag on a cache line of its own, so sharers write nothing that another one reads:
+ * Each sharer sets a flag in its own cache line, so sharers do not contend with each other:
  *
- *   sharer   raise the flag ──► is the word free? ── yes ──► read ──► lower the flag ──► wake the waiting set
- *   holder   take the word ──► do all flags fall within SHARERS_LEAVE_MS? ── no ──► release the word: the latch is busy
+ *   sharer   set the flag ──► is the word free? ── yes ──► read ──► clear the flag ──► wake the waiting set
+ *   holder   take the word ──► all flags cleared within SHARERS_LEAVE_MS? ── no ──► release the word: latch is busy
  *
  * Layout (Int32Array words, LATCH_WORDS per latch; `index` is the first word, a multiple of 16):
  *
- *   word 0  bits 0..5 thread number of the holder (1..63), 0 = free | bit 8 WAITERS     all threads, by compare-exchange
- *   word 1  waiting set, threads 0..31                                                  waiters: or; releaser: exchange 0
+ *   word 0  bits 0..5 holder's thread number (1..63), 0 = free | bit 8 WAITERS     all threads, by compare-exchange
+ *   word 1  waiting set, threads 0..31                                             waiters: or; releaser: exchange 0
  *   word 2  waiting set, threads 32..63
- *   word 3  wanted: the thread with latch priority, if it wants this latch              that thread (latch-priority.ts)
- *   word 4  how often a thread gave up spinning for it, for statistics (wraps)              all threads, by add
- *   word 5  1 = threads without a latch may read the memory (reader-flags.ts)           a holder, once
- *   word 6  threads 0..31 that have shared it since the last holder                     sharers: or; a holder: store 0
+ *   word 3  wanted: the thread with latch priority, if it wants this latch         that thread (latch-priority.ts)
+ *   word 4  how often a thread gave up spinning, for statistics (wraps)            all threads, by add
+ *   word 5  1 = threads may read the memory without the latch (reader-flags.ts)    a holder, once
+ *   word 6  threads 0..31 that have shared the latch since the last holder         sharers: or; a holder: store 0
  *   word 7  the same for threads 32..63
- *   word 8  1 = closed: threads that would share it take it instead                     holders
+ *   word 8  1 = closed: would-be sharers acquire the latch exclusively instead     holders
  *   9..15   unused, to fill the cache line
- *   16 * t  the flag of thread t: 0, or a new number each time that it shares           that thread
+ *   16 * t  the flag of thread t: 0, or a new number for each shared acquisition   that thread
  *
- * Invariant 1: only the holder's release turns a held word into 0, by exchange: it sees every WAITERS bit set before
- *              it.
- * Invariant 2: a waiter joins the waiting set *before* it ensures that the held word has WAITERS. The release exchanges
- *              the word before it reads the set. So after enqueue() returned false, a later release (or the end of the
- *              priority) wakes the thread.
+ * Invariant 1: only the holder's release resets a held word to 0, by exchange, so it sees every WAITERS bit set before
+ * the release.
+ * Invariant 2: a waiter joins the waiting set *before* it ensures that WAITERS is set in the held word. The release
+ * exchanges the word before it reads the set. So after enqueue() returns false, a later release (or the end of the
+ * priority) wakes the thread.
  * Invariant 3: WAITERS is never set on a free word.
- * Invariant 4: only the thread with priority takes a latch whose `wanted` it has seen set; the others join the waiting
- *              set, which the end of the priority wakes.
- * Invariant 5: a bit may stay in the waiting set after its thread got the latch another way: that causes a needless
- *              wake-up, never a lost one.
+ * Invariant 4: a thread that sees `wanted` set acquires the latch only if it has priority. Other threads join the
+ * waiting set, which is woken when the priority ends.
+ * Invariant 5: a bit may stay in the waiting set after its thread has acquired the latch by another path. That causes a
+ * spurious wake-up, never a lost one.
  * Invariant 6: the latch is not re-entrant and is never held across event loop iterations.
- * Invariant 7: a sharer stores its flag, then loads the word, and then finds its bit, which only it sets. A holder
- *              takes the word, and then loads the flags that the bits name. So at least one of them sees the other.
- * Invariant 8: a waiter joins the waiting set before it loads the flags, and a sharer lowers its flag before it loads
- *              the set. So a waiter that has met a flag is woken.
- * Invariant 9: slow sharers that overlap starve no holder. None enters while the latch is wanted, which is enough for
- *              those that can get priority. Any other attempt that fails for sharers *closes* the latch, until such an
- *              attempt succeeds.
+ * Invariant 7: a sharer stores its flag, loads the word, and then verifies that its bit in words 6..7 is set; only the
+ * sharer sets that bit. A holder takes the word and then loads the flags of the threads whose bits are set. So at least
+ * one of the two sees the other.
+ * Invariant 8: a waiter joins the waiting set before it loads the flags, and a sharer clears its flag before it loads
+ * the set. So a waiter that has seen a flag set is woken.
+ * Invariant 9: overlapping slow sharers cannot starve exclusive acquirers. No sharer enters while the latch is wanted,
+ * which suffices for acquirers that can request priority. Any other acquirer that fails because of sharers *closes* the
+ * latch to sharing, until such an acquirer succeeds.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
  * acquirer's compare-exchange that reads it.
@@ -64,20 +66,25 @@ const WAITS = 4;
 const HAS_READERS = 5;
 const SHARERS = 6;
 const CLOSED = 8;
-/** Sharers that overlap never leave a latch free. So each attempt to hold it gives them this long to leave. */
+/**
+ * How long an exclusive acquirer waits for the current sharers to finish. Without this wait, overlapping sharers might
+ * never leave the latch free.
+ */
 const SHARERS_LEAVE_MS = 0.02;
-/** Reads of the word between two reads of the clock: about 1 µs. */
+/** The number of spin iterations between two clock reads: about 1 µs. */
 const SPINS_PER_STEP = 16;
-/** The number of attempts before enqueueAll rings its own doorbell, which lets the event loop run. */
+/** The number of attempts after which enqueueAll rings its own doorbell and returns, so that the event loop can run. */
 const ENQUEUE_ATTEMPTS = 8;
 
 /** One thread's access to the lock of a shard. It never blocks for another holder, and is not re-entrant. */
 export class Latch {
   /** The number of failed first attempts of this thread, for statistics. It is not shared. */
   collisions = 0;
-  /** The time for which this thread has spun for a holder or for sharers, for statistics. Its reader may reset it. */
+  /**
+   * The time that this thread has spent spinning on a holder or on sharers, for statistics. The consumer may reset it.
+   */
   spunMs = 0;
-  /** How often the latch has passed between two other threads while this one spun. Its reader may reset it. */
+  /** How often the latch passed between two other threads while this thread was spinning. The consumer may reset it. */
   lostRaces = 0;
   readonly me: number;
   private readonly words: Int32Array;
@@ -87,17 +94,17 @@ export class Latch {
   private readonly awaitReaders: () => void;
   private readonly memory: { follow(): void } | null;
   private isSharing = false;
-  /** The last value of this thread's flag. */
+  /** The value that this thread stored in its flag for its latest shared acquisition. */
   private shares = 0;
-  /** The sharer that this thread has last waited for in vain, and its flag at that time. */
+  /** The sharer for which this thread's last wait timed out, and the value of that sharer's flag at the time. */
   private slowSharer = 0;
   private slowFlag = 0;
 
   /**
    * `index` is the latch's first word, and `me` is this thread's number (1..63). `doorbells` is indexed by thread
-   * number and has every thread that takes latches. With `heartbeats` no thread spins for a holder whose event loop
-   * does not run. `awaitReaders` returns when no thread reads the memory without the latch. `memory` follows
-   * its growth whenever this thread gets the latch.
+   * number and must include every thread that acquires latches. If `heartbeats` is given, the thread stops spinning
+   * when the holder's event loop is not running. `awaitReaders` must block until no thread is reading the memory
+   * without the latch. `memory.follow` is called on every acquisition, to pick up newly opened segments.
    */
   constructor(
     words: Int32Array,
@@ -120,9 +127,9 @@ export class Latch {
   }
 
   /**
-   * Tries once. Returns false if the latch is held, or wanted by the
-   * thread with priority, or if its sharers do not leave at once. A caller that gets priority after some failures
-   * sets `closes` to false, here and in the other methods.
+   * Tries once to acquire the latch exclusively. Returns false if it is held, if the thread with priority wants it, or
+   * if its sharers do not finish within SHARERS_LEAVE_MS. In the last case, `closes` closes the latch to new sharers
+   * (invariant 9). A caller that requests priority after repeated failures passes false, here and in the other methods.
    */
   tryAcquire(closes = true): boolean {
     const { words, index, me } = this;
@@ -141,7 +148,10 @@ export class Latch {
     return this.tryAcquire(closes) || (maxMicros > 0 && this.spin(maxMicros, false, closes));
   }
 
-  /** Works like `tryAcquire` for a thread that will change nothing until its `release`. */
+  /**
+   * Tries once to acquire the latch in shared mode, or exclusively if it is closed to sharers. Returns false if it is
+   * busy. The caller must not modify the shard before `release`.
+   */
   tryShare(): boolean {
     const { words, index, me } = this;
     if (words[index] !== 0 || this.isSharing || this.wantedByOther()) return false;
@@ -161,15 +171,15 @@ export class Latch {
     return false;
   }
 
-  /** Works like `acquireSpin` for a sharer. */
+  /** Calls tryShare, then spins for up to about `maxMicros` µs, like `acquireSpin`. */
   shareSpin(maxMicros: number): boolean {
     return this.tryShare() || this.spin(maxMicros, true, false);
   }
 
   /**
-   * Registers this thread in the waiting set and tries once more. Returns true if it got the latch. Otherwise the
-   * thread is woken when it should try again. The wake-up may be needless, and another thread may be faster: then
-   * enqueue again.
+   * Registers this thread in the waiting set and tries once more. Returns true if it acquired the latch. Otherwise the
+   * thread's doorbell is rung when it should retry. The wake-up may be spurious, or another thread may win the latch
+   * first; in that case call enqueue again.
    */
   enqueue(closes = true): boolean {
     const { words, index, me } = this;
@@ -195,8 +205,8 @@ export class Latch {
   }
 
   /**
-   * Releases with one exchange, and wakes the waiting set if WAITERS was set. Throws if this thread is not the holder:
-   * the process must end.
+   * Releases the latch in either mode, and wakes any waiting threads. Throws if this thread is neither the holder nor a
+   * sharer, which is fatal: the process must exit.
    */
   release(): void {
     if (this.isSharing) return this.stopSharing();
@@ -215,7 +225,7 @@ export class Latch {
     return Atomics.load(this.words, this.index) & HOLDER_MASK || this.findSharer();
   }
 
-  /** Returns a thread whose flag is raised, or 0. */
+  /** Returns the thread number of any current sharer, or 0 if there is none. */
   private findSharer(): number {
     const { words, index } = this;
     for (let half = 0; half < 2; half++) {
@@ -227,12 +237,15 @@ export class Latch {
     return 0;
   }
 
-  /** True while nobody shares the latch, because a thread without priority has failed to get it. It is a hint. */
+  /**
+   * True while shared mode is disabled, because sharers made an exclusive acquirer without priority fail (invariant 9).
+   * The read is not atomic, so the result is only a hint.
+   */
   get isClosed(): boolean {
     return this.words[this.index + CLOSED] !== 0;
   }
 
-  /** Counts that this thread has to wait for the latch. */
+  /** Increments the shared statistics counter of how often a thread had to wait for this latch. */
   countWait(): void {
     Atomics.add(this.words, this.index + WAITS, 1);
   }
@@ -259,21 +272,25 @@ export class Latch {
   }
 
   /**
-   * Tells the holder whether another thread waits for the latch or wants it. Costs two plain reads. Only a sharer
-   * also sees threads that spin.
+   * Returns true if another thread is waiting for the latch or wants it with priority. The caller must hold or share
+   * the latch. Costs two plain reads. Threads that are only spinning are visible to a sharer, but not to an exclusive
+   * holder.
    */
   isSought(): boolean {
     return this.words[this.index] !== (this.isSharing ? 0 : this.me) || this.wantedByOther();
   }
 
-  /** Makes other threads leave the latch to this one from now on. Only latch-priority.ts calls it, with priority. */
+  /**
+   * Marks the latch as wanted by this thread, so that other threads stop acquiring it. Called only by
+   * latch-priority.ts, while this thread has priority.
+   */
   want(): void {
     Atomics.store(this.words, this.index + WANTED, this.me);
   }
 
   /**
-   * Undoes want(), for latch-priority.ts. Wakes the threads that left the latch: on release if this thread holds it
-   * now, else immediately.
+   * Undoes want(), for latch-priority.ts. The threads that were kept waiting are woken on release if this thread now
+   * holds the latch, and otherwise immediately.
    */
   unwant(): void {
     const { words, index } = this;
@@ -282,18 +299,24 @@ export class Latch {
     else this.wakeWaiting();
   }
 
-  /** Makes every later holder wait for readers. The caller must hold the latch. This is never undone. */
+  /**
+   * Enables reads without the latch (reader-flags.ts): every later holder first waits for such reads to finish. The
+   * caller must hold the latch. This cannot be undone.
+   */
   admitReaders(): void {
     this.words[this.index + HAS_READERS] = 1;
   }
 
-  /** Completes an acquisition, or gives the word back and returns false. Usually it only reads the latch's own line. */
+  /**
+   * Completes an exclusive acquisition after the latch word has been taken. If the sharers do not finish in time,
+   * releases the word and returns false. Usually reads only the latch's own cache line.
+   */
   private taken(closes: boolean): boolean {
     const { words, index } = this;
     const wasShared = (loadAfterWrite(words, index + SHARERS) | loadAfterWrite(words, index + SHARERS + 1)) !== 0;
     if (wasShared && !this.outlastSharers()) {
       if (closes) words[index + CLOSED] = 1;
-      // A sharer that is still there wakes the threads that have begun to wait meanwhile.
+      // Wake threads that began waiting meanwhile, unless a sharer remains, which will wake them when it finishes.
       if (Atomics.exchange(words, index, 0) !== this.me && this.findSharer() === 0) this.wakeWaiting();
       return false;
     }
@@ -303,7 +326,10 @@ export class Latch {
     return true;
   }
 
-  /** Spins until all flags are down. It does not spin twice for the same slow read, however many commands wait. */
+  /**
+   * Spins until all sharers have finished. Returns false if that takes longer than SHARERS_LEAVE_MS. Fails immediately
+   * for a read that has already caused a timeout, so that many waiting commands do not each spin for it.
+   */
   private outlastSharers(): boolean {
     const { words, index } = this;
     let endMs = 0;
@@ -318,7 +344,7 @@ export class Latch {
       this.slowSharer = sharer;
       this.slowFlag = flag;
     }
-    // The clock is not read for a wait of less than one step.
+    // A wait of fewer than SPINS_PER_STEP iterations never read the clock, and is not counted.
     if (endMs !== 0) this.countSpin(endMs - SHARERS_LEAVE_MS);
     if (sharer !== 0) return false;
     Atomics.store(words, index + SHARERS, 0);
@@ -337,7 +363,10 @@ export class Latch {
     this.spunMs += performance.now() - beganMs;
   }
 
-  /** Returns true if this thread shares the latch, or has taken its word. */
+  /**
+   * Spins until `endMs` at most. Returns true once this thread shares the latch (if `shares`), or has taken the latch
+   * word, after which the caller must call `taken`.
+   */
   private spinUntil(endMs: number, shares: boolean): boolean {
     const { words, index, me, heartbeats } = this;
     let lastHolder = words[index] & HOLDER_MASK;
@@ -365,7 +394,10 @@ export class Latch {
     this.wakeWaiting();
   }
 
-  /** Wakes the waiting set. It follows the atomic write that has made the latch available. */
+  /**
+   * Rings the doorbells of all threads in the waiting set. Must be called directly after the atomic write that made the
+   * latch available.
+   */
   private wakeWaiting(): void {
     const { words, index, doorbells } = this;
     for (let half = 0; half < 2; half++) {
@@ -381,7 +413,7 @@ export class Latch {
 }
 
 /**
- * Returns true if nobody holds the latch that begins at word `index`. It is for threads that never take it
+ * Returns true if no thread exclusively holds the latch at word `index`. Used by threads that never acquire latches
  * (reader-flags.ts).
  */
 export function isLatchFree(words: Int32Array, index: number): boolean {
@@ -389,9 +421,9 @@ export function isLatchFree(words: Int32Array, index: number): boolean {
 }
 
 /**
- * Takes the first `count` of `latches`, all or none. They must be distinct and in ascending order of their shards, so
- * that two spinning operations never wait for each other. Returns -1 when all are held, else the index of the latch
- * that stayed busy for `spinMicros`. The caller must request priority after some failures.
+ * Acquires the first `count` of `latches`, all or none. They must be distinct and in ascending shard order, so that two
+ * spinning operations never wait for each other. Returns -1 on success, or the index of the latch that stayed busy for
+ * `spinMicros`. After repeated failures the caller must request priority.
  */
 export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinMicros: number): number {
   for (let i = 0; i < count; i++) {
@@ -403,15 +435,16 @@ export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinM
 }
 
 /**
- * Works like acquireAllOrBusy without spinning, but registers this thread with the busy latch. If it returns false,
- * none is held, and this thread is woken when it should call again. So an operation waits without latches.
+ * Like acquireAllOrBusy, but registers as a waiter on the busy latch instead of spinning. Returns true if all latches
+ * are held. Otherwise none is held, and this thread's doorbell is rung when it should call again. An operation
+ * therefore holds no latch while it waits.
  */
 export function enqueueAll(latches: readonly Latch[], count: number, ownDoorbell: Doorbell): boolean {
   for (let attempt = 0; attempt < ENQUEUE_ATTEMPTS; attempt++) {
     const busy = acquireAllOrBusy(latches, count, 0);
     if (busy === -1) return true;
     if (!latches[busy].enqueue(false)) return false;
-    // The latch has become free. Start again from the first, in ascending order.
+    // The latch was acquired out of order. Release it and restart from the first latch, in ascending order.
     latches[busy].release();
   }
   ownDoorbell.ring();

@@ -1,31 +1,36 @@
 /*
- * Plain reads and writes of shared memory without a lock (rule "plain accesses keep no order"). x86 keeps their order,
- * except that a read may pass an earlier write. arm64 does not: there a plain read may also happen after a later
- * Atomics.load, and before an earlier Atomics.store.
+ * Memory ordering for plain (non-atomic) reads and writes of shared memory without a lock
+ * (rule "plain accesses keep no order"). x86 preserves their order, except that a read may be reordered before an
+ * earlier write. arm64 does not: a plain read may also happen after a later Atomics.load, or before an earlier
+ * Atomics.store.
  *
- * A *version* is a word that is odd while the data behind it changes. One thread at a time changes it.
+ * The functions implement a seqlock. Its *version* is a word that is odd while the protected data is being modified.
+ * There is one writer at a time.
  *
  *   writer   beginChange ──► plain writes ──► endChange
  *   reader   Atomics.load of the version ──► plain reads ──► isUnchanged? ── no ──► discard what was read
  *
- * Invariant 1: `beginChange` and `isUnchanged` both read *and write* the version, so one of them synchronizes with the
- *              other. If the reader's is first, all its reads happen before the writes. Otherwise it sees the change.
- * Invariant 2: a reader never alters the version and nobody waits for it, so it may be terminated anywhere.
+ * Invariant 1: `beginChange` and `isUnchanged` are both read-modify-write operations on the version, so one
+ * synchronizes with the other. If the reader's operation comes first, all its reads happen before the writes. Otherwise
+ * the reader detects the change.
+ * Invariant 2: a reader never changes the version's value and no thread waits for a reader, so a reader may be
+ * terminated at any point.
  */
 
-/** Makes the version in words[index] odd. The plain writes follow. */
+/** Begins a seqlock write by making the version in words[index] odd. Call it before the plain writes. */
 export function beginChange(words: Int32Array, index: number): void {
   Atomics.add(words, index, 1);
 }
 
-/** Makes the version even again, after the plain writes. */
+/** Completes a seqlock write by making the version even again. Call it after the plain writes. */
 export function endChange(words: Int32Array, index: number): void {
   Atomics.add(words, index, 1);
 }
 
 /**
- * Returns true if the plain reads since `version` was loaded have seen no change, not even a part of one. It takes the
- * version's cache line, so a frequent reader keeps a copy of the data, and reads again only when the version differs.
+ * Validates a seqlock read: returns true if no write overlapped the plain reads since `version` was loaded. This
+ * acquires the version's cache line exclusively, so a frequent reader should cache the data and re-read it only when
+ * the version differs.
  */
 export function isUnchanged(words: Int32Array, index: number, version: number): boolean {
   return (version & 1) === 0 && Atomics.compareExchange(words, index, version, version) === version;
@@ -35,8 +40,9 @@ const KEEPS_ORDER = process.arch === 'x64';
 const ownWord = new Int32Array(new SharedArrayBuffer(4));
 
 /**
- * Keeps the plain reads that follow behind the atomic write before it, as "register, then check again" needs. On x86
- * the write itself does that. On arm64 nothing passes an atomic store that is followed by an atomic load.
+ * Store-load fence: prevents subsequent plain reads from being reordered before the preceding atomic write, as the
+ * pattern "register, then check again" requires. On x86 the atomic write is already a full fence. On arm64, an atomic
+ * store followed by an atomic load acts as one.
  */
 export function fenceAfterWrite(): void {
   if (KEEPS_ORDER) return;
@@ -45,8 +51,8 @@ export function fenceAfterWrite(): void {
 }
 
 /**
- * Works like Atomics.load, but only directly after an atomic write of this thread, and never to poll. On x86 that write
- * is a full fence, so a plain read is enough. It saves a call, because V8 does not inline Atomics.
+ * Equivalent to Atomics.load, but valid only directly after an atomic write by this thread, and never for polling. On
+ * x86 that write is a full fence, so a plain read suffices. This saves a call, because V8 does not inline Atomics.
  */
 export function loadAfterWrite(words: Int32Array, index: number): number {
   return KEEPS_ORDER ? words[index] : Atomics.load(words, index);

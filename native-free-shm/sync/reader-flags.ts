@@ -1,21 +1,23 @@
 /*
- * ReaderFlags: lets threads that may die at any moment read memory that latches protect. Such a reader never takes a
- * latch. It raises a flag on a cache line of its own, so readers do not slow each other down, and a thread that takes a
- * latch waits until the flags for it are down.
+ * ReaderFlags: lets threads that may be terminated at any time read latch-protected memory. Such a reader never
+ * acquires a latch. Instead it raises a flag in its own cache line, so readers do not contend with each other, and a
+ * thread that acquires a latch waits until all flags for that latch are lowered.
  *
- * Layout (Int32Array words, READER_FLAGS_WORDS in all):
+ * Layout (Int32Array words, READER_FLAGS_WORDS in total):
  *
- *   word 0            the number of flags that have ever been in use                       the thread that admits readers
- *   word 16 * (r + 1) the flag of reader r: 0, or what it reads | bit 30 AWAITED           the reader; AWAITED: a latch's holder
+ *   word 0             the number of flags that have ever been in use; written by the thread that admits readers
+ *   word 16 * (r + 1)  the flag of reader r: 0, or 1 + the number of the latch that it reads under; written by the
+ *                      reader, except for bit 30, AWAITED, which a waiting latch holder sets
  *
  *   reader   raise the flag ──► is the latch free? ── yes ──► read ──► lower the flag
  *   holder   take the latch ──► is a flag raised? ── yes ──► wait until it is lowered
  *
- * Invariant 1: both sides first store and then load, sequentially consistent. So at least one of them sees the other.
- * Invariant 2: a reader that finds the latch taken lowers its flag before it tries again. So holders have priority, and
- *              nobody waits in a circle.
- * Invariant 3: only the reader lowers its flag, or a thread that has proof of the reader's death. There is no timeout:
- *              a slow reader would go on in memory that changes.
+ * Invariant 1: both sides first store and then load, with sequential consistency. So at least one of them sees the
+ * other.
+ * Invariant 2: a reader that finds the latch held lowers its flag before it retries. So holders have priority, and
+ * there is no deadlock.
+ * Invariant 3: a flag is lowered only by its reader, or by a thread that has proof that the reader has terminated.
+ * There is no timeout, because a merely slow reader would continue reading memory that is being modified.
  */
 import { spinPause } from './spin-pause.ts';
 
@@ -23,15 +25,18 @@ export const MAX_READERS = 256;
 const LINE_WORDS = 16;
 export const READER_FLAGS_WORDS = (MAX_READERS + 1) * LINE_WORDS;
 
-/** Stands for the number of a latch if a reader needs several. */
+/** Passed instead of a latch number by a reader that reads under several latches. */
 export const ALL_LATCHES = 0xffff;
 
 const IN_USE = 0;
 const AWAITED = 1 << 30;
-/** Most reads end within these spins, which take some microseconds. */
+/**
+ * Spin iterations before a latch holder blocks on a reader's flag. They take a few microseconds, in which most reads
+ * finish.
+ */
 const SPINS = 100;
 
-/** One thread's view of the flags. A reader names its flag by the result of `wordOf`. */
+/** One thread's view of the reader flags. A reader identifies its flag by the word index that `wordOf` returns. */
 export class ReaderFlags {
   readonly words: Int32Array;
 
@@ -39,12 +44,18 @@ export class ReaderFlags {
     this.words = new Int32Array(memory);
   }
 
-  /** Returns the word of a reader's flag. After the reader's death, store 0 there and notify its waiters. */
+  /**
+   * Returns the word index of a reader's flag. If the reader's thread dies, store 0 in that word and notify its
+   * waiters.
+   */
   wordOf(reader: number): number {
     return (reader + 1) * LINE_WORDS;
   }
 
-  /** Makes holders look at this reader's flag. One thread calls it, before the reader begins. */
+  /**
+   * Registers a reader, so that latch holders check its flag. Only one thread may call this, before the reader's first
+   * read.
+   */
   admit(reader: number): void {
     if (!(reader >= 0 && reader < MAX_READERS)) throw new RangeError(`there is no reader ${reader}`);
     if (reader >= this.words[IN_USE]) Atomics.store(this.words, IN_USE, reader + 1);
@@ -62,7 +73,10 @@ export class ReaderFlags {
     if ((Atomics.exchange(this.words, word, 0) & AWAITED) !== 0) Atomics.notify(this.words, word);
   }
 
-  /** Blocks the thread, which has just taken the latch with this number, until no reader uses its memory. */
+  /**
+   * Blocks until no reader is reading the memory that the latch with this number protects. The caller must have just
+   * acquired that latch.
+   */
   awaitReaders(latch: number): void {
     const { words } = this;
     const last = Atomics.load(words, IN_USE) * LINE_WORDS;

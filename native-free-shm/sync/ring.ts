@@ -82,14 +82,17 @@ export class RingWriter {
   private head: number;
   private publishedHead: number;
   private seenTail: number;
-  /** A partly written message in fragments: bytes written, total bytes, kind. `sentBytes` is 0 if there is none. */
+  /**
+   * Progress of a partially written fragmented message: bytes written, total bytes and kind. `sentBytes` is 0 if there
+   * is none.
+   */
   private sentBytes = 0;
   private sentTotal = 0;
   private sentKind = 0;
 
   /**
-   * A ring has only one writer. publish() rings `readerDoorbell`. Writer and reader have the same `maxMessageBytes`;
-   * longer messages throw.
+   * A ring has only one writer. publish() rings `readerDoorbell`. Writer and reader must use the same
+   * `maxMessageBytes`; writing a longer message throws a RangeError.
    */
   constructor(memory: SharedArrayBuffer, readerDoorbell: Bell | null, maxMessageBytes: number) {
     this.control = new Int32Array(memory, 0, DATA_BYTE / 4);
@@ -170,7 +173,7 @@ export class RingWriter {
     const { control, capacityBytes } = this;
     this.seenTail = Atomics.load(control, TAIL);
     if (capacityBytes - ((this.head - this.seenTail) | 0) >= need) return true;
-    // Unpublished records would never be consumed.
+    // Publish before blocking: the reader can free space only by consuming published records.
     this.publish();
     Atomics.store(control, BLOCKED, 1);
     this.seenTail = Atomics.load(control, TAIL);
@@ -211,8 +214,8 @@ export class RingWriter {
 }
 
 /**
- * `buf` holds the message in [start, end). A message in one record is valid until the callback returns, a reassembled
- * one stays valid.
+ * Receives one message, in buf[start, end). The bytes of an unfragmented message are valid only until the callback
+ * returns; those of a reassembled message stay valid.
  */
 export type OnRingMessage = (kind: number, buf: Buffer, start: number, end: number) => void;
 
@@ -230,7 +233,7 @@ export class RingReader {
   private publishedTail: number;
   private seenHead: number;
   private draining = false;
-  /** The message under reassembly, and its bytes so far. */
+  /** The fragmented message that is being reassembled, and the number of bytes received so far. */
   private partial: Buffer = NO_BYTES;
   private partialBytes = 0;
 

@@ -1,7 +1,8 @@
 /**
- * A value that all threads read and that seldom changes. Each thread parses it once per change.
+ * A rarely modified value that all threads read, stored as JSON in shared memory. Each thread parses it once per
+ * change.
  *
- *   Int32   [0] lock    [1] version, 0: no value yet    [2] length of the text
+ *   Int32   [0] lock    [1] version, 0: no value yet    [2] length of the JSON in bytes
  *   bytes   the value as JSON, from byte TEXT_AT on
  */
 import { GrowingMemory } from '../growing-memory.ts';
@@ -33,12 +34,12 @@ export class SharedJson<T> {
     this.words = this.memory.i32.subarray(0, TEXT_AT / 4);
   }
 
-  /** A number that rises with each `write`. */
+  /** A counter that each `write` increments. */
   get version(): number {
     return Atomics.load(this.words, VERSION);
   }
 
-  /** Stores the value for all threads. Returns false, and keeps the old one, if there is no room for it. */
+  /** Stores the value for all threads. Returns false, and keeps the old value, if there is not enough memory. */
   write(value: T): boolean {
     const text = Buffer.from(JSON.stringify(this.codec ? this.codec.encode(value) : value));
     if (!this.memory.reach(TEXT_AT + text.length)) return false;

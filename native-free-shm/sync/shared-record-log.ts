@@ -1,13 +1,15 @@
 /**
- * A table that all threads know: a log of named records in shared memory, which each thread reads into maps of its own.
+ * A table that is shared by all threads, implemented as a log of named records in shared memory. Each thread replays
+ * the log into its own maps.
  *
  *   words   | lock | generation | end of the log |
  *   log     records:  | kind | bytes of name | bytes of body | name | body | padding to 4 |
  *
- * Invariant 1: bytes before the end do not change within a generation. The end is stored after them.
- * Invariant 2: a full log is written again from its start, as the next generation. Threads that see a new generation
- *              read it from the start.
- * Invariant 3: when `change` has returned, every thread that calls `sync` knows the change.
+ * Invariant 1: bytes before the end offset are immutable within a generation. The end offset is stored after the bytes
+ * are written.
+ * Invariant 2: a full log is compacted by rewriting it from the start as the next generation. A thread that sees a new
+ * generation replays the log from the start.
+ * Invariant 3: after `change` returns, every thread that calls `sync` sees the change.
  */
 
 import { GrowingMemory } from '../growing-memory.ts';
@@ -38,13 +40,16 @@ function bytesOfAll(records: readonly LogRecord[]): number {
 /** Builds one thread's state from the records of the log. */
 export interface RecordReader {
   /**
-   * Applies a record. `body` is a view of the log from byte `at` on, so copy what must be kept, or see
-   * `whileUnchanged`.
+   * Applies a record. `body` is a view of the log at byte offset `at`, which compaction may overwrite. Copy any bytes
+   * that must be kept, or access them only within `whileUnchanged`.
    */
   apply(kind: number, name: string, body: Buffer, at: number): void;
-  /** Forgets all records, because a new generation begins. */
+  /** Discards the state built from all records, because a new generation is about to be replayed. */
   clear(): void;
-  /** Returns the records that a new generation begins with. Their bodies are not ranges of the log. */
+  /**
+   * Returns the records that represent the current state, with which a new generation starts. Their bodies must not be
+   * views of the log.
+   */
   lasting(): Iterable<LogRecord>;
 }
 
@@ -67,12 +72,12 @@ export class SharedRecordLog {
     this.reader = reader;
   }
 
-  /** Bytes of all records. */
+  /** The size of the log in bytes, as far as this thread has read it. */
   get bytes(): number {
     return this.at;
   }
 
-  /** Reads new records. */
+  /** Applies the records that were appended since this thread last read the log. */
   sync(): void {
     const { words } = this;
     if (Atomics.load(words, END) === this.at && words[GENERATION] === this.generation) return;
@@ -80,8 +85,8 @@ export class SharedRecordLog {
   }
 
   /**
-   * Reads new records, and runs `section` while no thread changes the log. So `section` may read bodies where `apply`
-   * has seen them.
+   * Applies new records, then runs `section` under the log's lock. `section` may therefore read record bodies at the
+   * offsets that were passed to `apply`.
    */
   whileUnchanged<T>(section: () => T): T {
     return underWordLock(this.words, LOCK, () => {
@@ -91,8 +96,9 @@ export class SharedRecordLog {
   }
 
   /**
-   * Appends the records that `decide` returns, and reads them. Other threads see all of them or none. `decide` runs
-   * under the lock and sees all earlier records. Returns false, and changes nothing, if they find no room.
+   * Atomically appends the records that `decide` returns, and applies them on this thread. `decide` runs under the
+   * lock, after all earlier records have been applied. Returns false, and changes nothing, if the records do not fit
+   * even after compaction.
    */
   change(decide: () => readonly LogRecord[]): boolean {
     return underWordLock(this.words, LOCK, () => {
@@ -107,7 +113,10 @@ export class SharedRecordLog {
     });
   }
 
-  /** Begins a new generation with the lasting records, so that the pages of the others are used again. */
+  /**
+   * Rewrites the log as a new generation with only the reader's `lasting` records, so that the space of obsolete
+   * records is reused.
+   */
   compact(): void {
     underWordLock(this.words, LOCK, () => {
       this.readOn();

@@ -1,2 +1,2 @@
-/** Tells the processor that this thread spins. Does nothing before Node.js 24, where the bare loop spins. */
+/** Hints to the CPU that this thread is in a spin loop (`Atomics.pause`). A no-op before Node.js 24. */
 export const spinPause: () => void = typeof Atomics.pause === 'function' ? () => Atomics.pause() : () => {};

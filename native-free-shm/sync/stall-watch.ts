@@ -1,24 +1,27 @@
 /*
- * StallWatch: lets one thread find another that makes no progress. It only reads heartbeats and latch words, so it
- * costs the watched threads nothing.
+ * StallWatch: lets one thread detect other threads that make no progress. It only reads heartbeats and latch words, so
+ * it adds no cost to the watched threads.
  *
- * Invariant 1: a stall continues only while every check finds the same number of beats. A thread that need not beat
- *              regularly counts only while every check finds it with a latch.
- * Invariant 2: a check adds at most MAX_STEP_MS. Time in which the watching thread did not run either (SIGSTOP, a
- *              paused virtual machine) says nothing about the others.
+ * Invariant 1: a thread's stall time grows only while every check finds its beat count unchanged. A thread that is not
+ * required to beat regularly counts as stalled only while every check finds it holding a latch.
+ * Invariant 2: each check adds at most MAX_STEP_MS. Time in which the watching thread did not run either (SIGSTOP, a
+ * paused virtual machine) is no evidence of a stall.
  *
- * A thread that waits for a core stalls like any other, because its clients wait just as long. The watching thread
- * mostly sleeps, so it gets a core in time: with fifteen busy threads to a core, a command of a third of a second is a
- * stall of five.
+ * A thread that is waiting for a CPU core also counts as stalled, because its clients wait just as long. The watching
+ * thread mostly sleeps, so it is still scheduled on time: with fifteen busy threads per core, a command that needs a
+ * third of a second of CPU appears as a five-second stall.
  */
 import type { Heartbeats } from './heartbeats.ts';
 import { type Latch, MAX_THREAD } from './latch.ts';
 
 const MAX_STEP_MS = 1000;
 
-/** Finds threads that have stopped beating. Call `check` regularly, and ask `stalledFor`. */
+/** Detects threads whose heartbeat has stopped. Call `check` regularly, and query the result with `stalledFor`. */
 export class StallWatch {
-  /** Returns true while a thread does long work that is no stall. Its stall time begins anew afterwards. */
+  /**
+   * Returns true while a thread is doing long work that must not count as a stall. Its stall time restarts from 0
+   * afterwards.
+   */
   isExcused: (thread: number) => boolean = () => false;
   private readonly latches: readonly Latch[];
   private readonly heartbeats: Heartbeats;
@@ -31,24 +34,24 @@ export class StallWatch {
   /** The thread with the longest stall at the last check, 0 = none. */
   private longest = 0;
 
-  /** `mustBeat` tells whether a thread beats regularly, also when it has no work. */
+  /** `mustBeat` returns true for a thread that is expected to beat regularly even when it has no work. */
   constructor(latches: readonly Latch[], heartbeats: Heartbeats, mustBeat: (thread: number) => boolean) {
     this.latches = latches;
     this.heartbeats = heartbeats;
     this.mustBeat = mustBeat;
   }
 
-  /** Updates the stall times. Call it at least once a second, with `nowMs` from a clock that does not jump. */
+  /** Updates the stall times. Call it at least once per second, with `nowMs` from a monotonic clock. */
   check(nowMs: number): void {
     const stepMs = Number.isNaN(this.lastCheckMs) ? 0 : Math.min(nowMs - this.lastCheckMs, MAX_STEP_MS);
     this.lastCheckMs = nowMs;
     this.compare(stepMs);
   }
 
-  /** Returns a thread that has stalled for at least `ms` and still does, or 0. */
+  /** Returns the number of a thread that has been stalled for at least `ms` and is still stalled, or 0. */
   stalledFor(ms: number): number {
     if (this.stalledMs[this.longest] < ms) return 0;
-    // It may have continued since the last check.
+    // Check again, because the thread may have resumed since the last check.
     this.compare(0);
     return this.stalledMs[this.longest] < ms ? 0 : this.longest;
   }

@@ -1,9 +1,10 @@
 /**
- * A lock in one shared word, for short sections (copies of some bytes) that ordinary commands do not need.
+ * A futex-style mutex in one shared word, for short critical sections (copying a few bytes) that ordinary commands do
+ * not enter.
  *
- *   word   0 free | 1 held | 2 held, and a thread may sleep
+ *   word   0 free | 1 held | 2 held, and another thread may be sleeping on it
  *
- * Invariant 1: its holder takes no other lock or latch, and does not wait.
+ * Invariant 1: the holder acquires no other lock or latch, and does not wait.
  */
 import { spinPause } from './spin-pause.ts';
 
@@ -14,15 +15,16 @@ const AWAITED = 2;
 /** A waiting thread tries again after this time, in case a wake-up was missed. */
 const NAP_MS = 1;
 
-/** The number of attempts before the thread sleeps. They take about as long as one section. */
+/** The number of spin attempts before the thread sleeps. Together they take about as long as one critical section. */
 const SPINS = 200;
 
 /**
- * Takes the lock in words[index]. Use it for frequent sections, which should not create a closure. They must not throw.
+ * Acquires the lock in words[index]. Use this instead of `underWordLock` in hot paths, to avoid creating a closure. The
+ * critical section must not throw.
  */
 export function lockWord(words: Int32Array, index: number): void {
   for (let spins = 0; spins < SPINS; spins++) {
-    // An exchange that fails would take the cache line from the holder.
+    // Test before test-and-set: a failed compare-exchange would take the cache line away from the holder.
     const mayBeFree = spins === 0 || Atomics.load(words, index) === FREE;
     if (mayBeFree && Atomics.compareExchange(words, index, FREE, HELD) === FREE) return;
     spinPause();
@@ -32,7 +34,7 @@ export function lockWord(words: Int32Array, index: number): void {
 
 /** Releases the lock. */
 export function unlockWord(words: Int32Array, index: number): void {
-  // A notify costs more than most sections.
+  // Notify only if a thread may be sleeping, because a notify costs more than most critical sections.
   if (Atomics.exchange(words, index, FREE) === AWAITED) Atomics.notify(words, index, 1);
 }
 
@@ -46,7 +48,7 @@ export function underWordLock<T>(words: Int32Array, index: number, section: () =
   }
 }
 
-/** Raises a word to at least `value`, without a lock. */
+/** Atomically sets words[index] to the maximum of its current value and `value`. */
 export function raiseWord(words: Int32Array, index: number, value: number): void {
   while (true) {
     const seen = Atomics.load(words, index);

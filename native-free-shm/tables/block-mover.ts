@@ -1,15 +1,15 @@
 /**
- * Moves the blocks of structures out of sparse slabs, in steps, so that these slabs become free. The shard's latch must
- * be held during a step.
+ * Incremental defragmentation: moves the blocks of data structures out of sparsely used slabs, so that those slabs
+ * become free. The shard's latch must be held during a step.
  *
- * A walk is a nest of loops (`repeat`). When the budget of a step is spent, each loop notes its position and returns.
- * The next step begins at the top again, and each loop continues at its position. The data can change in any way
- * between two steps.
+ * A traversal consists of nested loops (`repeat`). When a step's budget is exhausted, each loop saves its position and
+ * returns. The next step starts again at the outermost loop, and each loop resumes at its saved position. The data may
+ * change arbitrarily between two steps.
  *
- * Invariant 1: nothing is read through a position. It is a scan cursor, a rank, a count, or a handle that is only
- *              compared. So any number is safe in any loop; a wrong one only leaves blocks where they are.
- * Invariant 2: a move allocates and releases a block of the same size. So it cannot fail, changes no account, and
- *              captures see it like any other change.
+ * Invariant 1: a position is never dereferenced. It is a scan cursor, a rank, a count, or a handle that is only
+ * compared. So any value is safe in any loop; a stale position only leaves some blocks unmoved.
+ * Invariant 2: a move allocates and releases blocks of the same size. So it cannot fail, changes no account, and
+ * captures see it like any other change.
  */
 import type { Arena } from '../memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -18,19 +18,28 @@ import type { OrderedTree } from './ordered-tree.ts';
 
 /** Copying this many bytes takes about as long as visiting one block. */
 const BYTES_PER_COST = 512;
-/** A capture copies the whole block that changes, which for a longer one would make the step long. */
+/**
+ * During a capture, blocks above this size are not modified, because the capture would copy the whole block and make
+ * the step too long.
+ */
 const MAX_CAPTURED_BYTES = 128 * 1024;
 
-/** Moves an entry and updates what refers to it, except the table or tree that is walked. Returns its handle. */
+/**
+ * Moves an entry and updates all references to it, except the reference in the table or tree that is being traversed.
+ * Returns the entry's new handle.
+ */
 export type EntryMove = (entry: number) => number;
-/** Moves the blocks that an entry refers to. Returns true if the next step must continue. */
+/**
+ * Moves the blocks that an entry refers to. Returns true if it was interrupted and must be resumed in the next step.
+ */
 export type ContentsMove = (entry: number) => boolean;
 
 /**
- * The state of one walk over an arena. The methods that return a boolean return true if the next step must continue.
+ * The state of one defragmentation pass over an arena. The traversal methods return true if they were interrupted and
+ * must be resumed in the next step.
  */
 export class BlockMover {
-  /** How many more blocks this step may visit. A step ends soon after it is spent. */
+  /** The number of blocks that this step may still visit. The step stops soon after the budget reaches 0. */
   budget = 0;
   /** The numbers of blocks that were moved, and of those that were left in their place. */
   hits = 0;
@@ -46,8 +55,8 @@ export class BlockMover {
   // ---- single blocks
 
   /**
-   * Returns a copy of the block if it should move, else the block itself. The caller releases the old one after it has
-   * been replaced.
+   * If the block is in a sparse slab, copies it and returns the copy's handle; otherwise returns `handle`. The caller
+   * must update the references and then release the old block.
    */
   copy(handle: number): number {
     const { arena } = this;
@@ -70,7 +79,10 @@ export class BlockMover {
     return next;
   }
 
-  /** Moves the block if it should move, and returns its handle. The caller updates everything that refers to it. */
+  /**
+   * Moves the block if it is in a sparse slab, and returns its current handle. The caller must update all references to
+   * it.
+   */
   readonly move = (handle: number): number => {
     const next = this.copy(handle);
     if (next !== handle) this.arena.release(handle);
@@ -93,7 +105,10 @@ export class BlockMover {
     return next;
   }
 
-  /** Returns false if a change of this block would take too long now. The handle may be 0. */
+  /**
+   * Returns false if modifying this block would make an active capture copy more than MAX_CAPTURED_BYTES. `handle` may
+   * be 0.
+   */
   mayChange(handle: number): boolean {
     return handle === 0 || !this.arena.capturing() || this.arena.blockBytes(handle) <= MAX_CAPTURED_BYTES;
   }
@@ -101,8 +116,9 @@ export class BlockMover {
   // ---- loops
 
   /**
-   * Calls `step` with 0, and then with each position that it returns, until that is 0. It returns null if an inner loop
-   * was interrupted.
+   * Runs a resumable loop: calls `step` with the saved position (initially 0), and then with each position that `step`
+   * returns, until it returns 0. `step` returns null if an inner loop was interrupted. Returns true if this loop was
+   * interrupted.
    */
   repeat(step: (position: number) => number | null): boolean {
     let position = this.positions.pop() ?? 0;
@@ -117,7 +133,7 @@ export class BlockMover {
     return true;
   }
 
-  /** Runs the parts of a structure one after the other. */
+  /** Runs the given traversals one after another, resuming at the one that was interrupted. */
   inTurn(...parts: (() => boolean)[]): boolean {
     return this.repeat((part) => {
       if (parts[part] === undefined) return 0;
@@ -125,7 +141,10 @@ export class BlockMover {
     });
   }
 
-  /** Drops the positions that no loop has taken, because the structure that they were for is gone. */
+  /**
+   * Discards saved positions that no inner loop has consumed, because the structure that they refer to no longer
+   * exists.
+   */
   private forgetInnerLoops(): void {
     if (this.positions.length > 0) this.positions.length = 0;
   }
@@ -158,7 +177,10 @@ export class BlockMover {
     });
   }
 
-  /** Moves the entries of one scan cursor. The position of this loop is the entry whose contents were interrupted. */
+  /**
+   * Moves the entries found at one scan cursor. If moving an entry's contents is interrupted, that entry's handle is
+   * saved as this loop's position.
+   */
   private moveEntries(
     table: HashTable,
     root: number,

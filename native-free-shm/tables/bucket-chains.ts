@@ -25,7 +25,10 @@ const BUCKET_BYTES = 64;
 export class BucketChains {
   private readonly arena: Arena;
   private readonly segments: readonly Int32Array[];
-  /** The open chain: the block (a page) of its home bucket, and the bucket's first word inside that block. */
+  /**
+   * The selected chain: the handle of the page that contains its home bucket, and the bucket's word offset in that
+   * page.
+   */
   private home = 0;
   private homeWord = 0;
   private entries = new Int32Array(64);
@@ -46,7 +49,10 @@ export class BucketChains {
     this.homeWord = word;
   }
 
-  /** Announces a change of the bucket at word `at` of the segment. In a page, only that part changes. */
+  /**
+   * Calls `willChangePart` for the bucket at word index `at` of the segment, so that a capture need not copy the whole
+   * page.
+   */
   private announceChange(block: number, at: number): void {
     this.arena.willChangePart(block, (at - ((block & OFFSET_MASK) << 2)) << 2, BUCKET_BYTES);
   }
@@ -203,7 +209,7 @@ export class BucketChains {
     }
   }
 
-  /** Collects the entries and overflow buckets of the open chain. */
+  /** Copies the handles of the selected chain's entries and overflow buckets into the scratch arrays. */
   gather(): void {
     this.entryCount = 0;
     this.overflowCount = 0;
@@ -212,8 +218,8 @@ export class BucketChains {
   }
 
   /**
-   * Adds another chain to the collected ones. Returns false if the entries do not fit into one home bucket and the
-   * collected overflow buckets.
+   * Appends the selected chain to the scratch arrays, for a merge. Returns false if all collected entries would not fit
+   * into one home bucket plus the collected overflow buckets.
    */
   gatherMore(): boolean {
     this.collect();
@@ -238,8 +244,8 @@ export class BucketChains {
   }
 
   /**
-   * Writes the collected entries back: those without hash bit `bit` to the open chain, the others to the empty bucket
-   * at word `word` of block `page`. Returns the number of overflow buckets freed.
+   * Splits the collected entries: entries whose hash has `bit` clear go to the selected chain, and the rest go to the
+   * empty bucket at word `word` of block `page`. Returns the number of overflow buckets freed.
    */
   divide(bit: number, page: number, word: number): number {
     const { entries, segments } = this;

@@ -1,18 +1,18 @@
 /**
- * Finds the entry that is due next: a heap with four children per node, in pages of an arena.
+ * A 4-ary min-heap of entries ordered by expiry time, stored in pages of an arena.
  *
  *   root (32 bytes)   count, directory, directory pages, capacity of the first page                HEAP_ROOT_FIELDS
- *   directory         handles of pages; a heap of up to 4096 entries has none, its root points to the page
+ *   directory         page handles; absent for up to 4096 entries, when the root points directly to the only page
  *   page (48 KiB)     4096 expiry times (float64, unix ms) | 4096 entry handles (int32)
- *   first page        the same for 4, 8, … 4096 nodes
+ *   first page        the same layout for 4, 8, … 4096 nodes
  *   entry             word `backWord` = position of its node in the heap
  *
- * All state is in the arena, under the shard's latch. The caller stores the expiry time in the entry; the heap keeps a
- * copy to compare.
+ * All state is in the arena and protected by the shard's latch. The caller stores the expiry time in the entry; the
+ * heap keeps a copy for comparisons.
  *
  * Invariant 1: expiry(position) >= expiry((position - 1) >> 2) for every position > 0.
- * Invariant 2: the entry at a position has this position in its back word.
- * Invariant 3: pages exist for positions 0 … count - 1, plus at most one page.
+ * Invariant 2: the entry at a position stores that position in its back word.
+ * Invariant 3: pages exist for positions 0 … count - 1, plus at most one spare page.
  */
 
 import type { Arena } from '../memory/arena.ts';
@@ -259,7 +259,10 @@ export class ExpiryHeap {
     this.put(position, expiry, entry);
   }
 
-  /** Writes the node at `position`, to which `goTo` has moved, and the entry's back word. */
+  /**
+   * Writes the node at `position` and updates the entry's back word. The caller must have called `goTo` for that
+   * position.
+   */
   private put(position: number, expiry: number, entry: number): void {
     const arena = this.arena;
     const start = (this.page & OFFSET_MASK) << 4;
@@ -300,8 +303,8 @@ export class ExpiryHeap {
   }
 
   /**
-   * Frees what `count` entries do not need: all pages but one spare, the first page when the heap is empty. Allocates
-   * nothing.
+   * Shrinks the heap for `count` entries: frees the last page if one and a half pages are unused, or the only page if
+   * the heap is empty. Allocates nothing.
    */
   private dropCapacity(r: Int32Array, at: number, count: number): void {
     const pages = r[at + PAGES];

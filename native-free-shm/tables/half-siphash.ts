@@ -1,11 +1,11 @@
 import { LastView } from '../bytes.ts';
 
 /**
- * HalfSipHash-1-3 with a 64-bit key and a 32-bit result: hashes keys safely against collision attacks, at about 1.5 ns
- * per byte.
+ * HalfSipHash-1-3 with a 64-bit key and a 32-bit result: a keyed hash that resists hash-flooding attacks, at about 1.5
+ * ns per byte.
  *
- * Words are little endian; the last word has the length in its top byte. One compression round per word, three at the
- * end.
+ * Input words are little endian, and the last word contains the length in its top byte. There is one compression round
+ * per word, followed by three finalization rounds.
  */
 export class HalfSipHash {
   private readonly k0: number;

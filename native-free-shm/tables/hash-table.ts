@@ -1,27 +1,29 @@
 /**
- * Hash table of entries in an arena, found by their key bytes: for the keyspace, hashes, sets and sorted sets.
+ * A hash table of arena entries, looked up by their key bytes. Used for the keyspace, hashes, sets and sorted sets.
  *
  *   root (32 bytes)    count, level mask, split, directory, …                              ROOT_FIELDS
- *   directory          handles of bucket pages; a table of up to 1024 buckets has none, its root points to the page
+ *   directory          handles of bucket pages; absent for up to 1024 buckets, when the root points to the only page
  *   bucket page        up to 1024 buckets; the first page grows from 1 bucket, the others are 64 KiB
  *   bucket (64 bytes)  | 12 tags of 1 byte | 12 entry handles | overflow bucket handle |   words 0..2, 3..14, 15
- *   entry              word 0 hash; word 1 bits 0..23 key bytes, bit 28: the key starts at the later of two offsets
- *   short entry        word 1 has bit 31; word 2 bits 24..31 key bytes; the key starts at byte 12, or at 20 with bit 28
+ *   entry              word 0 hash; word 1 bits 0..23 key length, bit 28: the key starts at the later of two offsets
+ *   short entry        word 1 bit 31 set; word 2 bits 24..31 key length; the key starts at byte 12, or 20 with bit 28
  *
- * The table grows one bucket at a time (linear hashing). With n = mask + 1, buckets 0 … split-1 have been divided: bit
- * n of the hash decides whether their entries are in b or b + n. Buckets split … n-1 have not. A division or merge
- * changes two buckets, so there is never a pause, and memory follows the number of entries.
+ * The table grows one bucket at a time by linear hashing (Litwin, 1980). With n = mask + 1, buckets 0 … split-1 have
+ * been split: `hash & n` decides whether an entry of bucket b is now in b or in b + n. Buckets split … n-1 have not
+ * been split yet. A split or merge touches only two buckets, so there is no rehash pause, and memory use is
+ * proportional to the number of entries.
  *
- * A table is a root handle; all state is in the arena, under the shard's latch.
+ * A table is identified by its root handle; all state is in the arena and protected by the shard's latch.
  *
- * Invariant 1: there are mask + 1 + split buckets, split <= mask; none (mask 0, page 0) before the first insert.
- *              A directory exists exactly if there are more than 1024 of them.
- * Invariant 2: home(hash) = hash & mask if that is >= split, else hash & (2 mask + 1). An entry is in its home bucket
- *              or in the overflow chain of it, once.
- * Invariant 3: a slot is free exactly if its tag and its handle are 0; tag = top byte of the hash, 1 instead of 0.
+ * Invariant 1: there are mask + 1 + split buckets, with split <= mask, or none (mask 0, page 0) before the first
+ * insert. A directory exists if and only if there are more than 1024 buckets.
+ * Invariant 2: home(hash) = hash & mask if that is >= split, else hash & (2 mask + 1). An entry occurs exactly once, in
+ * its home bucket or in that bucket's overflow chain.
+ * Invariant 3: a slot is free if and only if its tag and its handle are 0. The tag is the top byte of the hash, with 0
+ * mapped to 1.
  * Invariant 4: in a chain only the last bucket has free slots, and no overflow bucket is empty.
- * Invariant 5: a division needs no overflow bucket beyond those of the chain it divides; a merge that would need one is
- *              postponed. So only insert allocates: at most growthBytes(root, n) for n inserts.
+ * Invariant 5: a split needs no more overflow buckets than the chain already has; a merge that would need another is
+ * postponed. So only insert allocates, at most growthBytes(root, n) for n inserts.
  */
 
 import { LastView } from '../bytes.ts';
@@ -64,9 +66,9 @@ const COMPARE_LOOP_LIMIT = 192;
 /** The table grows above GROW_AT entries per bucket, and shrinks below SHRINK_AT. */
 const GROW_AT = 9;
 const SHRINK_AT = 2;
-/** The maximum number of buckets that one insert or removal divides or merges. */
+/** The maximum number of buckets that one insert or removal splits or merges. */
 const STEPS = 2;
-/** Chain length up to which randomEntry is fair. */
+/** The chain length up to which the rejection sampling in randomEntry is uniform. */
 const FAIR_CHAIN = 28;
 const RANDOM_TRIES = 64;
 
@@ -103,8 +105,8 @@ export class HashTable {
   private readonly laterKeyWord: number;
 
   /**
-   * `keyAt` and `laterKeyAt` are the byte offsets of the key without and with bit 28, unless the entry is short. Both
-   * are multiples of 4.
+   * `keyAt` is the byte offset of the key in an entry whose bit 28 (word 1) is clear, and `laterKeyAt` is the offset if
+   * the bit is set. Both must be multiples of 4. Short entries use fixed offsets instead.
    */
   constructor(arena: Arena, keyAt: number, laterKeyAt: number) {
     this.arena = arena;
@@ -120,8 +122,8 @@ export class HashTable {
    */
   growthBytes(root: number, inserts: number): number {
     const pages = root === 0 ? 0 : this.segments[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + DIRECTORY_PAGES];
-    // Each insert counts one overflow bucket and a quarter of a bucket. The growth of the first page (3 pages in
-    // total), the next page and the next directories count once.
+    // Allow one overflow bucket and a quarter of a home bucket per insert. Count the growth of the first page (3 pages
+    // in total), the next page and the next directories only once.
     return (
       inserts * (BUCKET_BYTES + BUCKET_BYTES / 4) + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES
     );
@@ -155,8 +157,8 @@ export class HashTable {
     for (;;) {
       for (let group = 0; group < 3; group++) {
         const differing = words[at + group] ^ tags;
-        // This sets the high bit of each byte of `differing` that is 0 (and perhaps of a 1 above it: the hash word
-        // rules that out).
+        // SWAR zero-byte test: sets the high bit of each byte of `differing` that is 0. A byte of 1 above a zero byte
+        // may be a false positive, which the comparison of the full hash below rejects.
         let hits = (differing - LOW_BITS) & ~differing & HIGH_BITS;
         while (hits !== 0) {
           const slot = (31 - Math.clz32(hits & -hits)) >> 3;
@@ -174,7 +176,10 @@ export class HashTable {
     }
   }
 
-  /** Returns the handle of the home bucket of a hash. Reads no bucket. Without the latch the result is only a guess. */
+  /**
+   * Returns a handle that points at the home bucket of `hash`, or 0, without reading the bucket. May be called without
+   * the latch, but the result may then be stale or invalid.
+   */
   bucketOf(root: number, hash: number): number {
     const r = guessWords(this.segments, root);
     if (r === undefined) return 0;
@@ -192,7 +197,8 @@ export class HashTable {
   }
 
   /**
-   * Returns the first entry of a bucket with the tag of the hash, or 0. Without the latch the result is only a guess.
+   * Returns the first entry in `bucket` whose tag matches `hash`, or 0, without comparing keys. May be called without
+   * the latch, but the result may then be stale or invalid.
    */
   likelyIn(bucket: number, hash: number): number {
     const words = guessWords(this.segments, bucket);
@@ -249,7 +255,9 @@ export class HashTable {
     return (e[word] & kept) === last;
   }
 
-  /** Adds an entry whose words and key are written. The key must be absent. */
+  /**
+   * Inserts an entry. The caller must already have written its header and key, and the key must not be in the table.
+   */
   insert(root: number, hash: number, entry: number): void {
     const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
@@ -296,7 +304,10 @@ export class HashTable {
     return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.hasSpareCapacity(r, at);
   }
 
-  /** Divides or merges up to `steps` buckets if necessary, as maintenance. Returns true if there is more to do. */
+  /**
+   * Maintenance: splits or merges up to `steps` buckets if the load factor is out of range. Returns true if more work
+   * remains.
+   */
   rehashStep(root: number, steps: number): boolean {
     const r = this.segments[root >>> SEGMENT_SHIFT];
     const at = (root & OFFSET_MASK) << 2;
@@ -318,8 +329,8 @@ export class HashTable {
   }
 
   /**
-   * Creates buckets for `entries` entries that will come, up to `steps` per call. Returns true if there is more to do.
-   * Empty buckets divide without moving entries.
+   * Presizes the table for `entries` entries, adding up to `steps` buckets per call. Returns true if more work remains.
+   * This is cheaper than growing later, because splitting an empty bucket moves no entries.
    */
   prepareStep(root: number, entries: number, steps: number): boolean {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -334,9 +345,10 @@ export class HashTable {
   }
 
   /**
-   * Visits the entries of one home bucket and of the bucket divided off it. `cursor` 0 starts; returns the next cursor
-   * (0 … 2^32 - 1), 0 at the end. An entry that is present during the whole scan is visited at least once, even if the
-   * table grows or shrinks: the cursor counts in reversed binary. `visit` must not change the table.
+   * Visits the entries of one home bucket and of the bucket that was split off it. Start with `cursor` 0; returns the
+   * next cursor (0 … 2^32 - 1), or 0 when the scan is complete. The cursor is incremented in reverse binary order, as
+   * in Redis's dictScan, so an entry that is present throughout the scan is visited at least once even if the table
+   * grows or shrinks. `visit` must not modify the table.
    */
   scan(root: number, cursor: number, visit: (entry: number) => void): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -367,8 +379,8 @@ export class HashTable {
   }
 
   /**
-   * Returns a random entry, or 0 if the table is empty. All entries have the same chance, except in chains of more than
-   * 28.
+   * Returns a random entry, or 0 if the table is empty. The distribution is uniform, except for entries in chains of
+   * more than 28 entries.
    */
   randomEntry(root: number, random32: () => number): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -392,9 +404,9 @@ export class HashTable {
   }
 
   /**
-   * Fills `into` with up to `max` entries of a random bucket and, if it has fewer, of the next ones. Returns their
-   * number, at least 1 unless the table is empty. Much cheaper than `randomEntry` for each, because every bucket is a
-   * cache miss.
+   * Fills `into` with up to `max` entries, starting at a random bucket and continuing with the following buckets.
+   * Returns the number of entries, which is at least 1 unless the table is empty. Much cheaper than repeated
+   * `randomEntry` calls, because each bucket access is a cache miss.
    */
   sampleEntries(root: number, random: number, into: Int32Array, max: number): number {
     const r = this.segments[root >>> SEGMENT_SHIFT];
@@ -403,7 +415,8 @@ export class HashTable {
     const buckets = this.buckets(r, at);
     const wanted = Math.min(max, r[at + COUNT]);
     const mask = r[at + MASK];
-    // Start at the bucket of a random hash: undivided buckets have twice as many entries, and get twice the chance.
+    // Start at the home bucket of a random hash: unsplit buckets contain twice as many entries, and are chosen twice as
+    // often.
     let bucket = random & mask;
     if (bucket < r[at + SPLIT]) bucket = random & ((mask << 1) | 1);
     const first = Math.imul(random, 0x2c1b3c6d) >>> 16;
@@ -531,7 +544,7 @@ export class HashTable {
     this.chains.clear(page, 0);
   }
 
-  /** Divides bucket `split`: its entries with bit n of the hash move to the new last bucket. */
+  /** Splits bucket `split`: its entries with `hash & level` set move to a new last bucket. */
   private divide(r: Int32Array, at: number): void {
     const level = r[at + MASK] + 1;
     const split = r[at + SPLIT];
@@ -551,8 +564,8 @@ export class HashTable {
   }
 
   /**
-   * Merges the last bucket into the one it was divided off. Returns false if that is postponed because it would need a
-   * block.
+   * Merges the last bucket back into the bucket that it was split from. Returns false, and postpones the merge, if it
+   * would have to allocate an overflow bucket.
    */
   private merge(r: Int32Array, at: number): boolean {
     let level = r[at + MASK] + 1;
@@ -595,7 +608,7 @@ export class HashTable {
     }
   }
 
-  /** Moves the only page to a block for `buckets` buckets (or as many as its size class holds). */
+  /** Reallocates the table's only page with capacity for `buckets` buckets, or more if the size class allows. */
   private resizeFirstPage(r: Int32Array, at: number, buckets: number): void {
     const arena = this.arena;
     const from = r[at + DIRECTORY];

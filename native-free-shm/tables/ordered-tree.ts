@@ -1,29 +1,31 @@
 /**
- * Counted B+ tree in an arena: elements (key f64, entry int32) in order of their keys; the owner's tie-break orders
- * equal keys. Finds elements by key and by rank, and returns the rank of an element.
+ * A counted (order-statistic) B+ tree in an arena. Elements are pairs (key f64, entry int32), ordered by key; the
+ * owner's TieBreak orders elements with equal keys. Supports lookup by key and by rank, and computing an element's
+ * rank.
  *
- *   root (32 bytes)      count, top node, height, first and last leaf, numbers of nodes                  TREE_ROOT_FIELDS
+ *   root (32 bytes)      count, top node, height, first and last leaf, node counts               TREE_ROOT_FIELDS
  *   inner (1024 bytes)   | n - - - | 50 first keys f64 | 50 first entries | 50 child handles | 50 element counts |
- *   leaf (768 bytes)     | n capacity previous next | `capacity` keys f64 | `capacity` entries |  capacity 62; a single leaf starts at 4
+ *   leaf (768 bytes)     | n capacity previous next | `capacity` keys f64 | `capacity` entries |
+ *                        the capacity is 62, except that a tree's only leaf starts at 4
  *
- *   12 bytes per element in a full leaf; 12.7 in total after ascending or descending inserts (a split at an end of the
- *   tree leaves
- *   the full node full), about 18.5 after random ones.
+ * An element takes 12 bytes in a full leaf. In total it takes 12.7 bytes after ascending or descending inserts (a split
+ * at either end of the tree leaves the full node full), and about 18.5 bytes after random inserts.
  *
- * A tree is a root handle; all state but the cursor is in the arena, under the shard's latch. The owner sets its probe
- * (the value that tie.compare compares with) before each call that takes a key. The tree never reads an entry. The
- * cursor is valid until the next change of its tree, or the next seek in any tree of this object.
+ * A tree is identified by its root handle; all state except the cursor is in the arena and protected by the shard's
+ * latch. The tree never dereferences an entry. Instead, before each call that takes a key, the owner sets its *probe*:
+ * the value that TieBreak.compare compares entries with. The cursor is valid until its tree is modified, or until the
+ * next seek in any tree through this object.
  *
- * Invariant 1: all leaves are `height` inner nodes below the top; they are linked in order, 0 at both ends. No node is
- *              empty; an empty tree has top 0. If the top is an inner node, it has at least two children.
- * Invariant 2: slot i of an inner node has child i, the number of elements below it, and the key and entry of the first
- *              of these.
+ * Invariant 1: there are `height` levels of inner nodes above every leaf. The leaves are doubly linked in order, with 0
+ * at both ends. No node is empty; an empty tree has top 0. If the top is an inner node, it has at least two children.
+ * Invariant 2: slot i of an inner node stores child i, the number of elements in that subtree, and the key and entry of
+ * the subtree's first element.
  * Invariant 3: elements are strictly ascending by (key, tie-break).
- * Invariant 4: a removal merges its leaf (then its parent, and so on) with a neighbour under the same parent if both
- *              together fill at most three quarters of a node; so two such neighbours fill more, or nothing has been
- *              removed from them.
- * Invariant 5: only create and insert allocate: at most growthBytes(n, root) for n inserts. Every change of a block is
- *              announced.
+ * Invariant 4: a removal merges its leaf (then the parent, and so on) with an adjacent sibling if both together fill at
+ * most three quarters of a node. So two adjacent siblings fill more than that, unless nothing has been removed from
+ * them.
+ * Invariant 5: only create and insert allocate, at most growthBytes(n, root) for n inserts. Every modification of a
+ * block is announced with willChange.
  */
 
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../memory/arena-layout.ts';
@@ -69,7 +71,7 @@ export type { TieBreak } from './tree-nodes.ts';
  * cursor.
  */
 export class OrderedTree extends TreeNodes {
-  /** These fields are the cursor. */
+  /** The cursor's state: the current leaf, the index in it, the element's rank, and cached views of the leaf. */
   private leaf = 0;
   private index = 0;
   private filled = 0;
@@ -92,7 +94,10 @@ export class OrderedTree extends TreeNodes {
     return this.i32[root >>> SEGMENT_SHIFT][((root & OFFSET_MASK) << 2) + COUNT];
   }
 
-  /** Adds (key, entry); the owner's probe is the entry. Throws if the element exists, or if the key is NaN. */
+  /**
+   * Inserts the element (key, entry). The owner must have set its probe to this entry's value. Throws if the element
+   * already exists, or if the key is NaN.
+   */
   insert(root: number, key: number, entry: number): void {
     if (Number.isNaN(key)) throw new RangeError('tree: NaN is not a key');
     if (this.count(root) === 0) return this.insertAt(root, 0, 0, key, entry);
@@ -102,7 +107,10 @@ export class OrderedTree extends TreeNodes {
     this.insertAt(root, leaf, index, key, entry);
   }
 
-  /** Adds an element after all others. Needs no probe and compares no entry. */
+  /**
+   * Appends an element that the caller knows to sort after all others. Needs no probe, because it compares no entries.
+   * Throws if `key` is less than the last key.
+   */
   append(root: number, key: number, entry: number): void {
     const count = this.count(root);
     if (count === 0) return this.insert(root, key, entry);
@@ -114,7 +122,10 @@ export class OrderedTree extends TreeNodes {
     this.insertAt(root, leaf, index, key, entry);
   }
 
-  /** Adds an element at `index` of the leaf at the end of the path. `leaf` is 0 if the tree is empty. */
+  /**
+   * Inserts an element at `index` of `leaf`, which must be the leaf that the last descent reached, or 0 if the tree is
+   * empty.
+   */
   private insertAt(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const r = i32[root >>> SEGMENT_SHIFT];
@@ -136,7 +147,7 @@ export class OrderedTree extends TreeNodes {
     if (index === 0) this.setFirsts(this.depth - 1, key, entry);
   }
 
-  /** Removes the element (key, probe). Returns its entry, or 0 if it is absent. */
+  /** Removes the element that matches `key` and the owner's probe. Returns its entry, or 0 if there is none. */
   remove(root: number, key: number): number {
     if (this.count(root) === 0) return 0;
     const leaf = this.descend(root, key);
@@ -150,7 +161,9 @@ export class OrderedTree extends TreeNodes {
     return this.removeAt(root, leaf, rank - this.before);
   }
 
-  /** Removes the element at `index` of the leaf at the end of the path; returns its entry. */
+  /**
+   * Removes the element at `index` of `leaf`, which must be the leaf that the last descent reached. Returns its entry.
+   */
   private removeAt(root: number, leaf: number, index: number): number {
     const { arena, i32 } = this;
     const r = i32[root >>> SEGMENT_SHIFT];
@@ -175,8 +188,8 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Changes the entry of the element (key, probe); the old entry must still be readable. Throws if the element is
-   * absent.
+   * Replaces the entry handle of the element that matches `key` and the owner's probe. The old entry must still be
+   * readable by the tie-break. Throws if there is no such element.
    */
   replaceEntry(root: number, key: number, entry: number): void {
     const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
@@ -189,7 +202,7 @@ export class OrderedTree extends TreeNodes {
     if (index === 0) this.setFirsts(this.depth - 1, this.f64[leaf >>> SEGMENT_SHIFT][(at >> 1) + HEADER_F64], entry);
   }
 
-  // ---- cursor: a move returns false, and the cursor stays, if there is no such element
+  // ---- cursor: each method returns false, and leaves the cursor unchanged, if there is no such element
 
   /** Moves to the first element >= (key, probe), or > (key, probe) if `after` is true. */
   seek(root: number, key: number, after: boolean): boolean {
@@ -325,9 +338,9 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Returns an upper bound of the bytes that `inserts` inserts allocate in the tree `root`, where 0 means a new tree.
-   * Without `root` the bound holds for any tree. That is much more for many inserts, because each could meet another
-   * full leaf.
+   * Returns an upper bound on the bytes that `inserts` inserts allocate in the tree `root`, where 0 means a new tree.
+   * Without `root`, the bound holds for any tree, but is much larger for many inserts, because each insert might split
+   * a different full leaf.
    */
   growthBytes(inserts: number, root?: number): number {
     let fullNodes = inserts;
@@ -338,8 +351,8 @@ export class OrderedTree extends TreeNodes {
       const rootAt = (root & OFFSET_MASK) << 2;
       fullNodes = Math.min(inserts, r[rootAt + LEAVES] + r[rootAt + INNERS]);
     }
-    // A node that has split takes half its capacity in inserts until it splits again. A split at the end leaves two
-    // such nodes.
+    // After a split, a node absorbs half its capacity in inserts before it splits again. A split at an end of the tree
+    // leaves two such nodes.
     const splits = fullNodes + Math.ceil(inserts / (LEAF_HALF / 2));
     return (
       ROOT_BYTES + 64 + 160 + 384 + 2 * LEAF_BYTES + splits * (LEAF_BYTES + INNER_BYTES) + MAX_HEIGHT * INNER_BYTES
@@ -367,9 +380,9 @@ export class OrderedTree extends TreeNodes {
   // ---- defragmentation
 
   /**
-   * Moves one leaf, the nodes above it and its entries out of sparse slabs. `cursor` 0 starts; returns the next cursor,
-   * 0 at the end. It goes from the last entry to the first, so that appending cannot prolong the walk, and stops inside
-   * the leaf when the mover's budget is spent. `moveEntry` must not use this object.
+   * Moves one leaf, its ancestors and its entries out of sparse slabs. Start with `cursor` 0; returns the next cursor,
+   * or 0 when done. It proceeds from the last entry to the first, so that appends cannot prolong the traversal, and
+   * stops within the leaf when the mover's budget is exhausted. `moveEntry` must not use this object.
    */
   moveLeaf(root: number, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
     const count = this.count(root);
@@ -387,7 +400,9 @@ export class OrderedTree extends TreeNodes {
     return moveEntry === undefined ? before : before + this.moveEntries(node, rank - before, mover, moveEntry);
   }
 
-  /** Makes its neighbours, or the root at an end of the tree, refer to a leaf that has moved. */
+  /**
+   * Updates the references to a leaf that has moved: in its neighbours, or in the root if it is the first or last leaf.
+   */
   private relinkLeaf(root: number, leaf: number): void {
     const words = this.i32[leaf >>> SEGMENT_SHIFT];
     const at = (leaf & OFFSET_MASK) << 2;
@@ -398,8 +413,8 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Moves the entries of the leaf at the end of the path, from index `last` down, and at least one. Returns how many
-   * are left.
+   * Moves the entries of the leaf that the last descent reached, from index `last` downwards, until the budget is
+   * exhausted; always processes at least one. Returns the number of entries that remain.
    */
   private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
     const words = this.i32[leaf >>> SEGMENT_SHIFT];
@@ -446,7 +461,10 @@ export class OrderedTree extends TreeNodes {
     return wide;
   }
 
-  /** Splits a full leaf for a new element at `index`; at an end of the tree the full leaf stays full. */
+  /**
+   * Splits a full leaf and inserts the new element at `index`. An insert at either end of the tree leaves the existing
+   * elements together in one full leaf, so that sorted inserts fill leaves completely.
+   */
   private splitLeaf(root: number, leaf: number, index: number, key: number, entry: number): void {
     const { arena, i32 } = this;
     const right = this.newLeaf(LEAF_CAPACITY);
@@ -480,7 +498,10 @@ export class OrderedTree extends TreeNodes {
     this.addChild(r, rootAt, leaf, right, isAscending, isDescending);
   }
 
-  /** Adds `right`, split off `left`, to the nodes of the path, which split if they are full. */
+  /**
+   * Inserts `right`, which was split off `left`, into their parent on the descent path, splitting full ancestors as
+   * needed.
+   */
   private addChild(
     r: Int32Array,
     rootAt: number,
@@ -546,8 +567,8 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Removes the path's child at `depth` from its node, and frees nodes that become empty. Returns the depth of the node
-   * that lost a slot and has others, or -1 if the tree is empty.
+   * Removes the child on the descent path from the inner node at `depth`, and frees ancestors that become empty.
+   * Returns the depth of the first non-empty node that lost a child, or -1 if the tree is now empty.
    */
   private removeChild(r: Int32Array, rootAt: number, depth: number): number {
     const { arena, i32, f64, pathNode, pathAt } = this;
@@ -570,8 +591,8 @@ export class OrderedTree extends TreeNodes {
   }
 
   /**
-   * Merges the path's shrunken node at `depth` with a neighbour, then the nodes above. The depth of the leaf is the
-   * path's length.
+   * Merges the node at `depth` of the descent path with a sibling if both fit into one, repeats that for its ancestors,
+   * and removes top nodes that have a single child. The leaf's depth equals the path's length.
    */
   private mergeUpwards(r: Int32Array, rootAt: number, depth: number): void {
     const { arena, i32, pathNode, pathAt } = this;

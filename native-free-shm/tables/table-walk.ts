@@ -1,4 +1,7 @@
-/** Walks the entries of a HashTable through a view of its blocks. The table must not change in that view meanwhile. */
+/**
+ * Iterates over the entries of a HashTable through a BlockView. The table, as seen through that view, must not change
+ * during the iteration.
+ */
 import type { BlockView } from '../snapshots/block-view.ts';
 
 const COUNT = 0;
@@ -53,7 +56,7 @@ export class TableWalk {
     this.hasPages = i32[at + DIRECTORY_PAGES] !== 0;
   }
 
-  /** Returns the bucket of the entries with this hash. */
+  /** Returns the index of the home bucket for this hash. */
   bucketOf(hash: number): number {
     const divided = hash & ((this.mask << 1) | 1);
     return divided < this.buckets ? divided : hash & this.mask;
@@ -74,7 +77,7 @@ export class TableWalk {
       blocks.open(this.block);
       const { i32 } = blocks;
       const at = (blocks.byte >> 2) + this.word;
-      // Entries fill a bucket from the front.
+      // A bucket's entries are contiguous from slot 0, so an empty slot marks the end of the bucket.
       const entry = this.slot < SLOTS ? i32[at + HANDLES + this.slot] : 0;
       if (entry !== 0) {
         this.slot++;

@@ -22,7 +22,10 @@ export const LEAF_CAPACITY = 62;
 export const LEAF_HALF = 31;
 export const LEAF_MERGE = 46;
 export const LEAF_BYTES = 768;
-/** The capacities of a single leaf: blocks of 64, 160, 384 and 768 bytes. */
+/**
+ * The capacities through which a tree's only leaf grows before LEAF_CAPACITY: blocks of 64, 160, 384 and finally 768
+ * bytes.
+ */
 export const FIRST_CAPACITY = 4;
 export const SECOND_CAPACITY = 12;
 export const THIRD_CAPACITY = 30;
@@ -36,7 +39,8 @@ export const CHILDREN = FIRSTS + INNER_CAPACITY;
 export const COUNTS = CHILDREN + INNER_CAPACITY;
 
 /**
- * Two neighbours have more than 37 of 50 slots filled, so a level has at most 1 / 18 of the nodes below it, plus one.
+ * Upper bound on the tree height. Two adjacent inner nodes together have more than 37 children, so each level has at
+ * most 1/18 as many nodes as the level below, plus one.
  */
 export const MAX_HEIGHT = 16;
 
@@ -50,7 +54,10 @@ export const TREE_ROOT_FIELDS: readonly LayoutField[] = [
   { at: INNERS, name: 'inner nodes', text: 'how many there are' },
 ];
 
-/** Orders elements with equal keys. The owner sets the probe before the call. */
+/**
+ * Orders elements with equal keys by comparing them with a *probe*: a value that the tree's owner sets before each tree
+ * operation.
+ */
 export interface TieBreak {
   /**
    * Returns a negative number if `entry` comes before the probe, 0 if it is the probed element, and a positive number
@@ -66,8 +73,8 @@ export class TreeNodes {
   protected readonly f64: readonly Float64Array[];
   private readonly tie: TieBreak;
   /**
-   * The path of the last descent: inner nodes from the top, the child taken in each, their number, elements before the
-   * leaf.
+   * The path of the last descent. `pathNode` lists the inner nodes from the top, `pathAt` the child slot taken in each,
+   * `depth` is the path's length, and `before` is the number of elements that precede the leaf.
    */
   protected readonly pathNode = new Int32Array(MAX_HEIGHT);
   protected readonly pathAt = new Int32Array(MAX_HEIGHT);
@@ -84,7 +91,10 @@ export class TreeNodes {
     this.tie = tie;
   }
 
-  /** Descends to the leaf where (key, probe) is or would be, and sets the path. The tree is not empty. */
+  /**
+   * Descends to the leaf that contains or would contain (key, probe), records the path, and returns the leaf. The tree
+   * must not be empty.
+   */
   protected descend(root: number, key: number): number {
     const { i32, f64, tie, pathNode, pathAt } = this;
     const r = i32[root >>> SEGMENT_SHIFT];
@@ -140,7 +150,8 @@ export class TreeNodes {
   }
 
   /**
-   * Returns the number of elements of the leaf before (key, probe). If `after` is true, an equal element counts, too.
+   * Binary search in a leaf: returns the number of elements that sort before (key, probe), including an equal element
+   * if `after` is true.
    */
   protected indexIn(leaf: number, key: number, after: boolean): number {
     const words = this.i32[leaf >>> SEGMENT_SHIFT];
@@ -172,7 +183,7 @@ export class TreeNodes {
     return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
   }
 
-  /** Adds `change` to the counts of the path. */
+  /** Adds `change` to the subtree element counts along the descent path. */
   protected addToCounts(change: number): void {
     const { arena, i32, pathNode, pathAt } = this;
     for (let depth = 0; depth < this.depth; depth++) {
@@ -182,7 +193,10 @@ export class TreeNodes {
     }
   }
 
-  /** Records the new first element of the path's child at `depth` in its node and, where necessary, in those above. */
+  /**
+   * Updates the first element that the inner node at `depth` stores for its child on the descent path, and propagates
+   * it upwards while that child is its parent's first.
+   */
   protected setFirsts(depth: number, key: number, entry: number): void {
     const { arena, i32, f64, pathNode, pathAt } = this;
     for (; depth >= 0; depth--) {
@@ -250,8 +264,8 @@ export class TreeNodes {
   }
 
   /**
-   * Inserts `child`, `height` levels above the leaves, into a node with a free slot. The caller has announced the
-   * change.
+   * Inserts `child`, which is `height` levels above the leaves, at `slot` of an inner node that is not full. The caller
+   * must have called willChange for `node`.
    */
   protected putChild(node: number, slot: number, child: number, height: number): void {
     const words = this.i32[node >>> SEGMENT_SHIFT];

@@ -1,6 +1,6 @@
 /**
- * Walks the elements of an OrderedTree in order, through a view of its blocks. The tree must not change in that view
- * meanwhile.
+ * Iterates over the elements of an OrderedTree in order, through a BlockView. The tree, as seen through that view, must
+ * not change during the iteration.
  */
 import type { BlockView } from '../snapshots/block-view.ts';
 

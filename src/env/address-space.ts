@@ -10,7 +10,7 @@ export interface AddressLimits {
   readonly addressBytes: number;
 }
 
-/** Reads the limits that are in force now. */
+/** Reads the current limits from the OS. */
 export function addressLimits(): AddressLimits {
   return {
     memoryBytes: containerMemoryLimit() || totalmem(),
@@ -19,8 +19,8 @@ export function addressLimits(): AddressLimits {
 }
 
 /**
- * Returns true if Linux commits segments of 1 GiB that are never used: without `ulimit -d` and strict accounting, and
- * with more memory than one of them.
+ * Returns true if Linux will commit any number of 1 GiB segments that are never written: there is no `ulimit -d` or
+ * strict overcommit accounting, and the machine has at least 2 GiB of memory.
  */
 export function grantsAnyCommit(): boolean {
   return commitRoom() === Infinity && totalmem() >= 2 * 2 ** 30;

@@ -1,16 +1,16 @@
 /** The clocks of a server. Tests replace them. */
-// This is imported because the global of the same name costs a call each time.
+// `performance` is imported because each access to the global of the same name costs a getter call.
 import { performance } from 'node:perf_hooks';
 
 export interface Clock {
-  /** Returns the Unix time in ms. It may jump. */
+  /** Returns the Unix time in ms. It can jump in either direction when the system clock is set. */
   wallMs(): number;
-  /** Returns the milliseconds since some start. It never runs backwards. */
+  /** Returns the milliseconds since an arbitrary origin. It is monotonic. */
   uptimeMs(): number;
   /**
-   * Returns the uptime in whole ms, counted on from the Unix time at which the process began. It is the same in all
-   * threads and never 0. Use it for timeouts and ages, and never show it as a date: it does not follow when the system
-   * clock is set.
+   * Returns a monotonic time in whole ms: the Unix time at process start plus the uptime. It is the same in all threads
+   * and never 0. Use it for timeouts and ages. Never display it as a date, because it does not follow changes of the
+   * system clock.
    */
   monotonicMs(): number;
 }
@@ -23,7 +23,10 @@ export const systemClock: Clock = {
   monotonicMs: () => Math.floor(ORIGIN_MS + performance.now()),
 };
 
-/** Returns a function that reads the Unix time in µs. The uptime gives the digits that the wall clock lacks. */
+/**
+ * Returns a function that reads the Unix time in µs. The wall clock has only millisecond resolution, so the fraction is
+ * derived from the uptime.
+ */
 export function microsecondClock({ wallMs, uptimeMs }: Clock): () => number {
   let originMs = ORIGIN_MS;
   return () => {
@@ -31,7 +34,7 @@ export function microsecondClock({ wallMs, uptimeMs }: Clock): () => number {
     const elapsedMs = uptimeMs();
     const after = wallMs();
     const ms = originMs + elapsedMs;
-    // The origin moves only if the wall clock was set or has drifted, and then by as little as possible.
+    // Adjust the origin only if the wall clock was set or has drifted, and then by as little as possible.
     if (ms < before) originMs = before - elapsedMs;
     else if (ms >= after + 1) originMs = after + 0.999 - elapsedMs;
     return Math.round((originMs + elapsedMs) * 1000);

@@ -1,7 +1,7 @@
 /**
- * Where Node.js keeps compiled code between starts. It runs what it finds there, so another user who can write there
- * can run code in the server. Node's default, the shared directory for temporary files, is therefore never used:
- * anybody can create a name in it first.
+ * Chooses the directory for Node.js's compile cache. Node.js executes the cached code, so any user who can write to the
+ * directory can run code in the server. Node.js's default location, in the shared temporary directory, is therefore
+ * never used: any user could create that path first.
  */
 import { existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import { dirname, isAbsolute, join } from 'node:path';
@@ -12,9 +12,9 @@ const OPEN_TO_OTHERS = 0o077;
 const STICKY = 0o1000;
 
 /**
- * Returns `skein` in the user's cache directory, and creates it. Returns null if that fails, or if another user than
- * `user` and root could change it or a directory above it. Windows has no user ids to check, so it gets null, too. A
- * start without a cache is only slower.
+ * Creates the directory `skein` in the user's cache directory and returns its path. Returns null if that fails, or if
+ * anyone other than `user` and root could modify the directory or one of its ancestors. Also returns null on Windows,
+ * which has no user ids to check. Without a cache, startup is merely slower.
  */
 export function privateCompileCache(env: NodeJS.ProcessEnv, user = process.geteuid?.()): string | null {
   const { XDG_CACHE_HOME, HOME } = env;
@@ -32,11 +32,11 @@ export function privateCompileCache(env: NodeJS.ProcessEnv, user = process.geteu
 }
 
 /**
- * Returns the real path of a directory, which it creates if the parent exists. Throws if another user could replace an
- * entry of it.
+ * Returns the real path of a directory, creating the directory if its parent exists. Throws if another user could
+ * replace the directory, its entries or any of its ancestors.
  */
 function trustedDirectory(path: string, user: number): string {
-  // The parent is checked first, so that root creates nothing in the home of another user.
+  // Check the parent first, so that root never creates a directory in another user's home.
   if (!existsSync(path)) checkUpwards(realpathSync(dirname(path)), user);
   createIfMissing(path);
   const real = realpathSync(path);
@@ -51,7 +51,10 @@ function checkUpwards(path: string, user: number): void {
   if (dirname(path) !== path) checkUpwards(dirname(path), user);
 }
 
-/** `recursive` only keeps an existing directory from being an error: the callers have seen its parent. */
+/**
+ * Creates a directory with mode 0700. `recursive` serves only to ignore an existing directory: the callers have checked
+ * that the parent exists.
+ */
 function createIfMissing(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
 }

@@ -1,13 +1,15 @@
 /**
- * V8 flags for a server, which starts quickly and then runs the same few functions for days. They hold for all threads.
+ * V8 flags tuned for a server, which must start quickly and then runs the same few functions for days. The flags apply
+ * to all threads.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * V8 stops inlining when a function has about a kilobyte of bytecode. Four times as much compiles the whole path of a
- * command into one piece of machine code (bench/micro/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR 322 ->
- * 290, LPUSH 522 -> 445); twice that gains nothing more. A limit on the command line of Node.js stands.
+ * Raises V8's inlining budget, which by default is about a kilobyte of bytecode per function. With four times that, the
+ * whole path of a command is compiled as one unit (bench/micro/micro-command.ts: GET of a hot key 168 -> 122 ns, INCR
+ * 322 -> 290, LPUSH 522 -> 445); doubling it again gains nothing. A limit given on the Node.js command line takes
+ * precedence.
  */
 export function favourInlining(): void {
   if (process.execArgv.some((arg) => arg.startsWith('--max-inlined-bytecode-size'))) return;
@@ -16,14 +18,17 @@ export function favourInlining(): void {
 }
 
 /**
- * V8 starts with 1 MiB for young objects and collects garbage each time it is full: thirty times while the threads load
- * their modules. With 4 MiB a start takes 9 % less CPU; more gains nothing.
+ * Raises the initial size of V8's young generation from 1 MiB to 4 MiB. With 1 MiB, it is collected thirty times while
+ * the threads load their modules. With 4 MiB, startup takes 9 % less CPU time; larger sizes gain nothing.
  */
 export function enlargeYoungGeneration(): void {
   setFlagsFromString('--min-semi-space-size=4');
 }
 
-/** Collects all garbage of this thread. Other kinds of collection keep the freed pages. */
+/**
+ * Runs a full "last resort" garbage collection on this thread. Other kinds of collection do not return the freed pages
+ * to the OS.
+ */
 export function collectGarbage(): void {
   collector()({ type: 'major', execution: 'sync', flavor: 'last-resort' });
 }
@@ -33,18 +38,18 @@ type Collector = (how?: object) => void;
 let collect: Collector | undefined;
 
 /**
- * Returns V8's function `gc`. New contexts have it while a flag is set. The process may belong to another program, so
- * the flag is cleared again.
+ * Returns V8's `gc` function, taken from a new context that is created while --expose-gc is set. The flag is cleared
+ * again, because the process may belong to an application that embeds the server.
  */
 export function collector(): Collector {
   const ofNewContext = () => runInNewContext('globalThis.gc') as Collector | undefined;
   collect ??= ofNewContext();
-  // Another thread may clear the flag in between.
+  // Retry, because another thread may clear the process-wide flag before the context is created.
   for (let tries = 0; collect === undefined && tries < 100; tries++) {
     setFlagsFromString('--expose-gc');
     collect = ofNewContext();
     setFlagsFromString('--no-expose-gc');
   }
-  // With --expose-gc-as it has another name.
+  // Fall back to a no-op: with --expose-gc-as, the function has a different name.
   return (collect ??= () => {});
 }

@@ -1,17 +1,17 @@
 /**
- * A lock on a name in a directory. It holds between threads, processes and containers of one machine, and ends with its
- * holder.
+ * An exclusive lock on a name in a directory. It works across the threads, processes and containers of one machine, and
+ * is released automatically when its holder exits.
  *
- *   macOS, BSD, Windows   the file `.skein-<name>.lock`, opened with the system's flag for exclusive use. The file
- *                         stays
- *   Linux                 Node.js has no call for file locks there, so the holder listens on a socket
+ *   macOS, BSD, Windows   the file `.skein-<name>.lock`, opened with the OS's exclusive-lock flag. The file is not
+ *                         removed on release
+ *   Linux                 Node.js offers no file locking there, so the holder listens on a Unix socket, its *claim*:
  *                         `.skein-<hash>-<random>.claim`
  *
- * A contender shows its claim first, and then looks for others. So of two contenders the later one sees the earlier
- * one, and withdraws. Nobody listens on the claim of a dead process. Whoever finds such a claim removes it, which is
- * safe because no name is used twice.
+ * A contender first publishes its own claim and then checks for other claims. So of two contenders, the later one sees
+ * the earlier one and withdraws. The claim of a dead process is stale: it has no listener. Any contender that finds a
+ * stale claim removes it, which is safe because claim names are never reused.
  *
- * A claim that was made under another kernel, as on NFS, looks dead. Its holder then finds its lock lost.
+ * A claim from another kernel, as on NFS, appears stale and is removed. Its holder then detects that through `isLost`.
  */
 import fs from 'node:fs';
 import net from 'node:net';
@@ -24,17 +24,20 @@ import { random32, randomHex } from './random.ts';
 import { isSystemError } from './thrown.ts';
 
 export interface FileLock {
-  /** Returns true if the lock's file, or its directory, was removed or replaced. Others can take the lock then. */
+  /**
+   * Returns true if the lock file or its directory was removed or replaced, in which case another process can acquire
+   * the lock.
+   */
   isLost(): boolean;
   release(): void;
 }
 
-/** Thrown if a directory takes files, but no lock. */
+/** Thrown if a directory is writable but cannot be locked. */
 export class LockError extends Error {}
 
 /**
- * What workers/claim-probe.ts gets. It sets `dead[i]` to 1 if nobody listens on `paths[i]`, and then the last word to
- * 1.
+ * The workerData of workers/claim-probe.ts. That thread sets `dead[i]` to 1 if the socket `paths[i]` has no listener,
+ * and finally sets the last word of `dead` to 1.
  */
 export interface ClaimProbe {
   readonly paths: readonly string[];
@@ -42,10 +45,13 @@ export interface ClaimProbe {
 }
 
 const IS_WINDOWS = process.platform === 'win32';
-/** UV_FS_O_EXLOCK on Windows, O_EXLOCK elsewhere. Node.js passes them on, but has no names for them. */
+/**
+ * UV_FS_O_EXLOCK on Windows, O_EXLOCK elsewhere. Node.js passes these flags to the OS but defines no constants for
+ * them.
+ */
 const EXCLUSIVE = IS_WINDOWS ? 0x10000000 : 0x20 | fs.constants.O_NONBLOCK;
 const CLAIM = /^\.skein-[0-9a-f]+-[0-9a-f]+\.(claim|new)$/;
-/** The address of a socket has room for 104 bytes on some systems, and for 108 on Linux. */
+/** Conservative limit on the length of a Unix socket path: sun_path has 104 bytes on some systems and 108 on Linux. */
 const MAX_ADDRESS_BYTES = 100;
 const MOUNTS = '/proc/self/mountinfo';
 const MAX_ATTEMPTS = 20;
@@ -53,8 +59,8 @@ const MAX_BACKOFF_MS = 50;
 const PROBE_TIMEOUT_MS = 30_000;
 
 /**
- * Locks `givenName`, which need not exist, in `parent`. Returns null if another holds the lock. Throws LockError and
- * system errors.
+ * Locks the entry `givenName`, which need not exist, in the directory `parent`. Returns null if the lock is already
+ * held. Throws LockError or a system error.
  */
 export function lockFile(parent: string, givenName: string): FileLock | null {
   const [directory, name] = placeOfLock(parent, givenName);
@@ -63,8 +69,8 @@ export function lockFile(parent: string, givenName: string): FileLock | null {
 }
 
 /**
- * A directory that is a link or a mount has other parents, too. So its lock lies beside the real one, or for a mount
- * inside it.
+ * Returns the directory and the name to lock. A directory that is a symbolic link or a mount point is reachable through
+ * several parents, so its lock is placed next to the real directory, or inside it for a mount point.
  */
 function placeOfLock(parent: string, name: string): [directory: string, name: string] {
   const path = join(parent, name);
@@ -75,14 +81,14 @@ function placeOfLock(parent: string, name: string): [directory: string, name: st
 
 function isMount(path: string): boolean {
   if (fs.statSync(path).dev !== fs.statSync(dirname(path)).dev) return true;
-  // A directory can also be mounted within its own file system, which only the list of Linux shows.
+  // A bind mount within the same file system has the same device number, and is visible only in Linux's mountinfo.
   const listed = path.replace(/[ \t\n\\]/g, (one) => `\\${one.charCodeAt(0).toString(8).padStart(3, '0')}`);
   return listOfMounts()
     .split('\n')
     .some((line) => line.split(' ')[4] === listed);
 }
 
-/** Returns '' on a system without that list. */
+/** Returns the contents of /proc/self/mountinfo, or '' if it is not available. */
 function listOfMounts(): string {
   try {
     return fs.readFileSync(MOUNTS, 'utf8');
@@ -93,8 +99,8 @@ function listOfMounts(): string {
 }
 
 /**
- * Returns a text that differs for any two files that exist at the same time, or '' if nothing is at `path`. Throws
- * other system errors.
+ * Returns a string that uniquely identifies the file at `path` among existing files (device and inode number), or '' if
+ * the path does not exist. Throws other system errors.
  */
 export function fileIdentity(path: string): string {
   try {
@@ -122,7 +128,8 @@ function lockByFlag(path: string): FileLock | null | 'no effect' {
   };
   const fd = open();
   if (fd === null) return null;
-  // A system or a runtime that does not know the flag ignores it.
+  // Open the file a second time to verify that it is locked, because an OS or runtime that does not support the flag
+  // ignores it.
   const second = open();
   if (second !== null) {
     for (const one of [fd, second]) fs.closeSync(one);
@@ -137,7 +144,8 @@ function lockByClaim(directory: string, name: string): FileLock | null {
   const claims = new Claims(directory, name);
   let lock: FileLock | null = null;
   try {
-    // Only a contender that shows no claim gives up. So if several withdraw at once, the last of them goes on.
+    // A contender gives up only while it has no published claim. So if several withdraw at the same time, the last of
+    // them tries again.
     for (let attempt = 0; attempt < MAX_ATTEMPTS && !claims.hasRival(); attempt++) {
       if (claims.show() && !claims.hasRival()) return (lock = claims);
       claims.withdraw();
@@ -149,14 +157,17 @@ function lockByClaim(directory: string, name: string): FileLock | null {
   }
 }
 
-/** The claims on one name, as one contender sees them. */
+/** One contender's view of the claims on one name. Once its own claim has won, this object is the lock. */
 class Claims implements FileLock {
   private readonly directory: string;
   private readonly prefix: string;
-  /** The open directory, which gives short addresses to the sockets in a deep one. */
+  /**
+   * A descriptor of the directory. If the directory's path is too long for a socket address, sockets are addressed
+   * through /proc/self/fd.
+   */
   private readonly fd: number;
   private server: net.Server | null = null;
-  /** The file name of the claim that is shown, or ''. */
+  /** The file name of this contender's published claim, or ''. */
   private own = '';
   private identity = '';
 
@@ -167,8 +178,8 @@ class Claims implements FileLock {
   }
 
   /**
-   * Returns true if another claim on the name is alive. Removes the dead claims on all names, so that one probe serves
-   * a whole start.
+   * Returns true if another contender has a live claim on this name. When it has to probe, it removes the stale claims
+   * on all names, so that one probe suffices for all locks of a server's startup.
    */
   hasRival(): boolean {
     const others = fs.readdirSync(this.directory).filter((file) => CLAIM.test(file) && file !== this.own);
@@ -179,19 +190,22 @@ class Claims implements FileLock {
     return others.some((file, i) => dead[i] === 0 && isRival(file));
   }
 
-  /** Returns false if another contender has taken the socket for a dead one. */
+  /**
+   * Publishes a new claim. Returns false if another contender has removed the socket as stale before it was listening.
+   */
   show(): boolean {
     const stem = this.prefix + randomHex(8);
-    // Between bind and listen a socket looks dead, so it gets its final name afterwards.
+    // Between bind and listen a socket appears stale, so it is created under a temporary name and renamed afterwards.
     const [draft, path] = [join(this.directory, `${stem}.new`), join(this.directory, `${stem}.claim`)];
     if (!this.listen(this.addressOf(`${stem}.new`))) {
-      // The reason comes only with a later event. A plain file meets the same one, unless it concerns sockets.
+      // The listen error is delivered only asynchronously. Create a regular file to throw the same error synchronously;
+      // if that succeeds, the problem is specific to sockets.
       fs.writeFileSync(draft, '');
       fs.rmSync(draft, { force: true });
       throw new LockError(`${this.directory} cannot be locked, because no Unix socket can be made there`);
     }
     try {
-      // The next owner may be another user, who must be able to see that this claim is dead.
+      // Let all users connect: the next owner may be another user, who must be able to detect that this claim is stale.
       changeRights(draft, (socket) => fs.chmodSync(socket, 0o666));
       this.identity = fileIdentity(draft);
       fs.renameSync(draft, path);
@@ -221,8 +235,8 @@ class Claims implements FileLock {
 
   private listen(path: string): boolean {
     const server = net.createServer((socket) => socket.destroy()).unref();
-    // `listening` tells at once whether the call has failed. A later error is a failed accept, which does not weaken
-    // the claim.
+    // Ignore errors: `listening` shows synchronously whether listen failed, and any later error is a failed accept,
+    // which does not invalidate the claim.
     server.on('error', () => {});
     // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
     server.listen({ path, exclusive: true });
@@ -238,8 +252,9 @@ class Claims implements FileLock {
 }
 
 /**
- * Returns an address for the socket `file` in a directory, or null if its path is too long. `fd` is that directory, and
- * must stay open while the address is used.
+ * Returns a Unix socket address for `file` in `directory`, using /proc/self/fd if the path is too long. Returns null if
+ * the path is too long and /proc is unavailable. `fd` is a descriptor of the directory, and must stay open while the
+ * address is in use.
  */
 export function socketAddress(directory: string, fd: number, file: string): string | null {
   const path = join(directory, file);
@@ -248,8 +263,8 @@ export function socketAddress(directory: string, fd: number, file: string): stri
 }
 
 /**
- * Returns 1 for each socket on which nobody listens. Node.js connects only asynchronously, and callers cannot wait, so
- * a thread does it.
+ * Returns an array with 1 for each socket path that has no listener. Node.js can only connect asynchronously and the
+ * callers are synchronous, so a helper thread connects while this thread blocks.
  */
 function probe(paths: string[]): Int32Array {
   const dead = new Int32Array(new SharedArrayBuffer(4 * (paths.length + 1)));
@@ -257,7 +272,7 @@ function probe(paths: string[]): Int32Array {
     workerData: { paths, dead } satisfies ClaimProbe,
     resourceLimits: { codeRangeSizeMb: 32 },
   });
-  // A thread that fails gives no answer, which is reported below.
+  // Ignore thread errors: a failed thread never answers, which is reported as a timeout below.
   thread.on('error', () => {}).unref();
   if (Atomics.wait(dead, paths.length, 0, PROBE_TIMEOUT_MS) !== 'timed-out') return dead;
   void thread.terminate();

@@ -1,8 +1,8 @@
 /**
- * The file system for journal and recovery: synchronous calls on file numbers. Tests replace it with a model that loses
- * unsynced bytes or has no space left.
+ * The file system interface for the journal and recovery: synchronous calls on file descriptors. Tests replace it with
+ * a model that can lose unsynced bytes or run out of space.
  *
- * File numbers belong to the process: any thread can write and sync a file that another one opened.
+ * File descriptors are process-wide: any thread can write and sync a file that another thread opened.
  */
 import fs from 'node:fs';
 import { constants as osConstants } from 'node:os';
@@ -12,33 +12,33 @@ import { IS_NODE } from './runtime.ts';
 import { isError } from './thrown.ts';
 import { IS_WINDOWS, renameInPool, renameOnWindows } from './windows-files.ts';
 
-/** The ways to open a file: read it, read and write an existing one, or create one that must not exist. */
+/** The open modes: read-only, read and write an existing file, or create a file that must not exist yet. */
 export const OPEN = { read: 0, update: 1, create: 2 } as const;
 export type OpenMode = (typeof OPEN)[keyof typeof OPEN];
 
 /**
- * The rights of a new file or directory: a mode, which the umask reduces, or the path of a `model` whose owner, group
- * and mode it inherits. If the model does not exist, it gets the default mode, and root gives it to the owner of the
- * parent directory.
+ * The permissions of a new file or directory: either a mode, to which the umask applies, or the path of a `model` whose
+ * owner, group and mode are inherited. If the model does not exist, the default mode applies, and a process running as
+ * root assigns the new entry to the owner of the parent directory.
  */
 export type Rights = number | InheritedRights;
 export type InheritedRights = { readonly model: string };
 
 /**
- * All calls throw the system's error (see `errnoOf`). Reads and writes may handle fewer bytes than requested: call them
- * in a loop.
+ * All methods throw the system error on failure (see `errnoOf`). Reads and writes may transfer fewer bytes than
+ * requested, so call them in a loop.
  */
 export interface Files {
   /** Returns the buffer size for sequential reads. A reader grows its buffer for a longer record or value. */
   readAheadBytes(): number;
-  /** Opens a file and returns its number. A new file gets `rights` (default: `dataPermissions`). */
+  /** Opens a file and returns its descriptor. A newly created file gets `rights` (default: `dataPermissions`). */
   open(path: string, mode: OpenMode, rights?: Rights): number;
   close(fd: number): void;
   size(fd: number): number;
   /** Returns the number of bytes read, 0 at the end of the file. */
   readAt(fd: number, buf: Uint8Array, offset: number, length: number, position: number): number;
   writeAt(fd: number, buf: Uint8Array, offset: number, length: number, position: number): number;
-  /** Writes at most 1024 parts, one after the other. */
+  /** Writes up to 1024 buffers consecutively at `position` (pwritev). Returns the number of bytes written. */
   writePartsAt(fd: number, parts: Uint8Array[], position: number): number;
   truncate(fd: number, bytes: number): void;
   /** Makes the content, and the metadata needed to read it, durable (fdatasync). */
@@ -96,7 +96,7 @@ export const systemFiles: Files = {
     fs.fdatasyncSync(fd);
   },
   syncDirectory(path) {
-    // Windows can only sync files; its file systems journal the entries of directories.
+    // Windows cannot fsync a directory. It need not, because its file systems journal directory entries.
     if (IS_WINDOWS) return;
     const fd = fs.openSync(path, 'r');
     try {
@@ -128,10 +128,16 @@ export const systemFiles: Files = {
   },
 };
 
-/** This file makes Git, and tools that follow its rules such as Tailwind's scanner, skip the directory that has it. */
+/**
+ * A .gitignore that makes Git, and tools that honour it such as Tailwind's scanner, skip the directory that contains
+ * it.
+ */
 export const GITIGNORE = { name: '.gitignore', content: Buffer.from('*\n') };
 
-/** Creates the directory `dir` of a server, with a GITIGNORE, unless it exists. Throws the system's error. */
+/**
+ * Creates a server's data directory (`dir`) with a GITIGNORE file, unless the directory exists. Throws the system error
+ * on failure.
+ */
 export function makeServerDirectory(path: string): void {
   if (fs.mkdirSync(path, { recursive: true }) !== undefined)
     fs.writeFileSync(`${path}/${GITIGNORE.name}`, GITIGNORE.content);
@@ -144,9 +150,9 @@ const GROUP_BITS = 0o070;
 const SET_GROUP_ID = 0o2000;
 
 /**
- * Returns the permissions for a new file with data at `path`. Only its owner may use it, unless its directory is shared
- * with a group by the set-group-ID bit. Journals and logs get new names all the time, so a mode that the operator gives
- * to a file could not last.
+ * Returns the mode for a new data file at `path`: owner-only, or owner and group if the directory has the set-group-ID
+ * bit. The mode is derived from the directory because journal and log files are constantly recreated under new names,
+ * so a mode that the operator set on a file would be lost.
  */
 export function dataPermissions(path: string): number {
   const directory = fs.statSync(dirname(path), { throwIfNoEntry: false });
@@ -162,7 +168,10 @@ export function inheritPermissions(replacement: string, path: string): void {
   if (old?.isFile() === true) setRights(replacement, fs.statSync(replacement), old);
 }
 
-/** Gives the new file or directory at `path` the rights of `modelPath`: see Rights. Throws the system's error. */
+/**
+ * Applies the owner, group and mode of `modelPath` to the new file or directory at `path`; see Rights. Throws the
+ * system error on failure.
+ */
 function inheritFromModel(path: string, modelPath: string): void {
   if (IS_WINDOWS) return;
   const [own, parent] = [fs.statSync(path), fs.statSync(dirname(path))];
@@ -170,10 +179,12 @@ function inheritFromModel(path: string, modelPath: string): void {
   if (model === undefined) {
     if (own.uid === 0 && parent.uid !== 0) setRights(path, own, { uid: parent.uid, gid: parent.gid, mode: own.mode });
   } else if ((parent.mode & SET_GROUP_ID) === 0) {
-    // The model may be read-only, for example after a restore from a backup.
+    // Always grant the owner read and write access, because the model may be read-only, for example after a restore
+    // from a backup.
     setRights(path, own, { uid: model.uid, gid: model.gid, mode: model.mode | OWNER_ONLY });
   } else {
-    // The directory may have been shared with its group after the model was created.
+    // In a set-group-ID directory, keep the new entry's group and permissions, because the directory may have been
+    // shared with its group after the model was created.
     setRights(path, own, { uid: model.uid, gid: own.gid, mode: own.mode | (own.gid === model.gid ? model.mode : 0) });
   }
 }
@@ -186,22 +197,27 @@ function setRights(path: string, own: fs.Stats, wanted: Ownership): void {
   let permissions = wanted.mode & mask;
   if (own.uid === wanted.uid && own.gid === wanted.gid && (own.mode & mask) === permissions) return;
   changeRights(path, (file) => {
-    // Only root can give a file away. Others keep it, because they have written its content.
+    // Only root can change a file's owner. If that fails, the current user remains the owner, which is acceptable
+    // because it wrote the contents.
     if (own.uid !== wanted.uid) tryChown(file, wanted.uid, -1);
-    // The rights of the old group must not go to another one.
+    // If the group cannot be changed, drop the group permissions, so that they are not granted to a different group.
     if (own.gid !== wanted.gid && !tryChown(file, -1, wanted.gid)) permissions &= ~GROUP_BITS;
     if ((own.mode & mask) !== permissions) fs.chmodSync(file, permissions);
   });
 }
 
-/** Linux opens any file with this flag, also a socket, but only to refer to it. Node.js has no name for it. */
+/**
+ * Linux's O_PATH flag, which opens any file, including a socket, only as a reference. Node.js defines no constant for
+ * it.
+ */
 const O_PATH = 0x200000;
 const OWN_FILES = '/proc/self/fd';
 
 /**
- * Calls `change` with a path for chmod and chown of the file or socket at `path`. Throws if that is a symbolic link:
- * who may write the directory could put one there, and so get the rights of any file of this user. With Node.js on
- * Linux that is certain. Elsewhere, and under the permission model, a link can still come just after the check.
+ * Calls `change` with a path that is safe for chmod and chown of the file or socket at `path`. Throws if `path` is a
+ * symbolic link: anyone with write access to the directory could plant one to gain access to any file of this user.
+ * With Node.js on Linux the check is race-free. Elsewhere, and under the permission model, a link can still be swapped
+ * in just after the check.
  */
 export function changeRights(path: string, change: (file: string) => void): void {
   const canHold = IS_NODE && process.platform === 'linux' && process.permission === undefined;
@@ -211,14 +227,14 @@ export function changeRights(path: string, change: (file: string) => void): void
       const failure = { code: 'ELOOP', errno: -osConstants.errno.ELOOP, syscall: 'chmod', path };
       throw Object.assign(new Error(`${path} has been replaced by a symbolic link`), failure);
     }
-    // fchmod refuses such a descriptor.
+    // fchmod fails on an O_PATH descriptor, so refer to the file through /proc/self/fd.
     change(fd < 0 ? path : `${OWN_FILES}/${fd}`);
   } finally {
     if (fd >= 0) fs.closeSync(fd);
   }
 }
 
-/** Returns false if the system does not allow it. An id of -1 stays as it is. */
+/** Changes the owner or group, where an id of -1 means unchanged. Returns false on failure. */
 function tryChown(path: string, uid: number, gid: number): boolean {
   try {
     fs.chownSync(path, uid, gid);
@@ -229,13 +245,14 @@ function tryChown(path: string, uid: number, gid: number): boolean {
 }
 
 /**
- * Closes a file whose content is durable or not needed. Ignores errors, because the file number is free in any case.
+ * Closes a file whose contents are durable or no longer needed. Ignores errors, because the descriptor is released in
+ * any case.
  */
 export function closeQuietly(files: Files, fd: number): void {
   try {
     files.close(fd);
   } catch {
-    // The file number is free in any case.
+    // The descriptor is released even if close fails.
   }
 }
 
@@ -244,11 +261,14 @@ export function removeQuietly(files: Files, path: string): void {
   try {
     files.remove(path);
   } catch {
-    // The next rewrite or start removes it.
+    // A leftover file is removed by the next rewrite or at the next startup.
   }
 }
 
-/** The numbers in the `errno` of errors. On Windows they are libuv's own, and not those of `os.constants.errno`. */
+/**
+ * Values of the `errno` property of system errors. On Windows these are libuv's own codes, which differ from
+ * `os.constants.errno`.
+ */
 export const ERRNO = IS_WINDOWS
   ? { EIO: -4070, ENOENT: -4058, ENOSPC: -4055 }
   : { EIO: -osConstants.errno.EIO, ENOENT: -osConstants.errno.ENOENT, ENOSPC: -osConstants.errno.ENOSPC };
@@ -264,15 +284,17 @@ export function errnoText(errno: number): string {
   return getSystemErrorMessage(errno) ?? `error ${errno}`;
 }
 
-/** Returns true if the number of a system error, which is negative, says that the disk or a quota is full. */
+/** Returns true if `errno`, a negative system error number, means that the disk is full or a quota is exceeded. */
 export function isNoSpace(errno: number): boolean {
   return errno === ERRNO.ENOSPC || errno === -osConstants.errno.EDQUOT;
 }
 
-/** Node.js counts the bytes of a write in an int32 and takes 2 GiB or more for an error. */
+/** Limit on a single write. Node.js returns the byte count as an int32, and misreads 2 GiB or more as an error. */
 const MAX_WRITE_BYTES = 2 ** 30;
 
-/** Returns as much of the beginning of `parts` as fits into one write. */
+/**
+ * Returns the longest prefix of `parts` that fits into one write, truncating the first buffer if it alone is too long.
+ */
 function firstParts(parts: Uint8Array[]): Uint8Array[] {
   let count = 0;
   let bytes = 0;
@@ -281,7 +303,10 @@ function firstParts(parts: Uint8Array[]): Uint8Array[] {
   return count > 0 ? parts.slice(0, count) : [parts[0].subarray(0, MAX_WRITE_BYTES)];
 }
 
-/** Writes all of `parts` at `position`; throws if the system accepts no more. Modifies `parts`. */
+/**
+ * Writes all buffers in `parts` at `position`, retrying after short writes. Throws if a write fails or makes no
+ * progress. Modifies `parts`.
+ */
 export function writeAllParts(files: Files, fd: number, parts: Uint8Array[], position: number): void {
   while (parts.length > 0) {
     let written = files.writePartsAt(fd, firstParts(parts), position);
@@ -317,8 +342,9 @@ export function readWhole(files: Files, path: string): Buffer {
 }
 
 /**
- * Replaces a small file atomically: after a crash there is the old or the new one, complete and durable. It keeps the
- * permissions of the old one. `rights` hold while it is written, and afterwards if there was no old one.
+ * Replaces a small file atomically and durably: after a crash, either the complete old file or the complete new file
+ * exists. The new file keeps the old file's permissions. `rights` applies to the temporary file, and so to the result
+ * if there was no old file.
  */
 export function replaceFile(files: Files, directory: string, name: string, content: Buffer, rights?: Rights): void {
   const temporary = `${directory}/temp-${name}`;
@@ -328,27 +354,30 @@ export function replaceFile(files: Files, directory: string, name: string, conte
 }
 
 /**
- * Works like `replaceFile` for a file of the operator that has passwords. If `path` is a symbolic link, its target is
- * replaced, so that whatever else reads the target sees the change.
+ * Like `replaceFile`, for an operator's configuration file that may contain passwords. If `path` is a symbolic link,
+ * its target is replaced, so that other readers of the target see the change.
  */
 export function replaceSettingsFile(path: string, content: Buffer): void {
   const target = linkTarget(path);
   replaceFile(systemFiles, dirname(target), basename(target), content, OWNER_ONLY);
 }
 
-/** Follows symbolic links to a path that is none, and need not exist. Throws the system's error, also for a loop. */
+/**
+ * Resolves symbolic links and returns the final target, which need not exist. Throws the system error on failure,
+ * including for a link loop.
+ */
 function linkTarget(path: string): string {
   if (fs.statSync(path, { throwIfNoEntry: false }) !== undefined) return fs.realpathSync.native(path);
   if (fs.lstatSync(path, { throwIfNoEntry: false }) === undefined) return path;
   const next = fs.readlinkSync(path);
-  // The path is not normalized, because `..` behind a linked directory is the parent of that link's target.
+  // Do not normalize the path: `..` after a symlinked directory refers to the parent of the link's target.
   return linkTarget(isAbsolute(next) ? next : `${dirname(path)}/${next}`);
 }
 
-/** Works like `replaceFile` in the thread pool, so a slow disk does not hold up the calling thread. */
+/** Like `replaceFile`, but runs in libuv's thread pool, so that a slow disk does not block the calling thread. */
 export async function replaceFileInPool(path: string, content: Buffer, permissions?: number): Promise<void> {
   const temporary = `${dirname(path)}/temp-${basename(path)}`;
-  // A file that a crash has left would keep its permissions.
+  // Remove any temporary file left by a crash, because overwriting it would keep its old permissions.
   await fs.promises.rm(temporary, { force: true });
   await fs.promises.writeFile(temporary, content, { flush: true, mode: permissions ?? dataPermissions(path) });
   inheritPermissions(temporary, path);
@@ -357,8 +386,9 @@ export async function replaceFileInPool(path: string, content: Buffer, permissio
 }
 
 /**
- * Removes a file's name at once, and frees its blocks in the thread pool: the kernel frees them at the last close,
- * which is slow for a large file. Throws synchronously like `systemFiles.remove`. The promise never rejects.
+ * Unlinks a file immediately, and frees its disk blocks in libuv's thread pool by closing the last descriptor there,
+ * because freeing them is slow for a large file. Throws synchronously like `systemFiles.remove`. The promise never
+ * rejects.
  */
 export function removeInBackground(path: string): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -366,7 +396,7 @@ export function removeInBackground(path: string): Promise<void> {
   try {
     if (!IS_WINDOWS) fd = fs.openSync(path, 'r');
   } catch {
-    // Without a descriptor, the removal itself frees the blocks.
+    // If the file cannot be opened, the unlink below frees its blocks synchronously.
   }
   try {
     systemFiles.remove(path);

@@ -1,6 +1,6 @@
 /**
- * What surrounds a server: the time, the event loop and the process. `processHost` belongs to a server with a process
- * of its own, which it may end and change. A server inside another program has one that does neither
+ * The server's interface to its environment: time, the event loop and the process. `processHost` is for a standalone
+ * server, which may reconfigure and exit its process. An embedded server uses a host that does neither
  * (src/embedded/embedded-host.ts).
  */
 import { writeSync } from 'node:fs';
@@ -15,7 +15,7 @@ export interface ProcessEvents {
   onSignal(name: 'SIGTERM' | 'SIGINT'): void;
   /** Called on SIGABRT. The process aborts when this returns. */
   onAbort(): void;
-  /** Called with an error that nothing has caught. Must end the server. */
+  /** Called with an uncaught exception or unhandled rejection. Must terminate the server. */
   onError(error: unknown): void;
 }
 
@@ -23,8 +23,8 @@ export interface ProcessEvents {
 export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
 
 /**
- * Thrown by the `exit` of a server whose process goes on, to leave the running functions. Whoever catches it must throw
- * it again.
+ * Thrown by `exit` in an embedded server to unwind the stack, because the process keeps running. Any code that catches
+ * it must rethrow it.
  */
 export class ServerEndedError extends Error {}
 
@@ -32,55 +32,66 @@ export interface Host {
   readonly clock: Clock;
   /** True if the periodic tasks must not keep the process alive. */
   readonly letsProcessEnd?: boolean;
-  /** If true, `soon` does not let the event loop turn, so work that may go on for seconds must use `after`. */
+  /**
+   * If true, `soon` runs its callback without yielding to the event loop, so work that may continue for seconds must
+   * use `after`.
+   */
   readonly isPrompt?: boolean;
   /** Returns the Unix time in µs. */
   nowMicros(): number;
   /** Runs `run` in the next iteration of the event loop. */
   soon(run: () => void): void;
-  /** Runs `run` after `ms` of the server's time. */
+  /** Runs `run` after `ms` milliseconds on the server's clock. */
   after(ms: number, run: () => void): Timer;
   /**
-   * Wraps a function that the event loop calls, so that an error in it ends the server. After the server's end it
-   * returns `otherwise`.
+   * Wraps an event loop callback, so that an exception in it terminates the server. Once the server has stopped, the
+   * wrapper returns `otherwise` without calling `run`.
    */
   guard<A extends unknown[], R>(run: (...args: A) => R, otherwise: R): (...args: A) => R;
-  /** Watches asynchronous work that nothing awaits, so that an error in it ends the server. */
+  /** Observes a promise that nothing awaits, so that its rejection terminates the server. */
   watch(work: Promise<unknown>): void;
-  /** Reports signals and uncaught errors. */
+  /** Subscribes `events` to signals and uncaught errors. */
   follow(events: ProcessEvents): void;
-  /** Prints a line of the log. Used if the setting logfile names no file. */
+  /** Writes a log line. Used when the `logfile` setting is empty. */
   print(line: string): void;
-  /** Reports why the server ends: a line on standard error. */
+  /** Reports why the server is exiting, as a line on standard error. */
   complain(text: string): void;
-  /** Makes relative paths begin at `dir`, which it creates if `creates`. Throws the system's error. */
+  /**
+   * Makes `dir` the base for relative paths, first creating it if `creates` is true. Throws the system error on
+   * failure.
+   */
   enterDirectory(dir: string, creates?: boolean): void;
-  /** Ends the server, and with it the process or thread that it owns. `cause` is '' if nothing has failed. */
+  /**
+   * Terminates the server, together with the process or thread that it owns. `cause` describes the failure, or is ''
+   * for a clean exit.
+   */
   exit(code: number, cause: string): never;
-  /** Gives memory back that the start of this thread has used. */
+  /** Releases the memory that this thread used temporarily during startup to the OS. */
   trimMemory(): void;
   /**
-   * Returns the bytes at which the system ends the process, or 0 if there is no such limit or the server does not own
-   * the process.
+   * Returns the memory limit in bytes at which the OS kills the process, or 0 if there is no such limit or the server
+   * does not own the process.
    */
   memoryLimit(): number;
   /**
-   * Returns the bytes of this thread's buffers, garbage included, or 0 if the server does not own the thread. Shared
-   * memory does not count.
+   * Returns the bytes allocated for this thread's buffers, including those not yet garbage collected and excluding
+   * shared memory. Returns 0 if the server does not own the thread.
    */
   bufferBytes(): number;
-  /** Frees the buffers of this thread that nothing refers to. It takes some milliseconds. */
+  /** Runs a garbage collection to free this thread's unreferenced buffers. Takes a few milliseconds. */
   collectBuffers(): void;
-  /** Ends the server as a signal would. */
+  /** Terminates the server as if it had received this signal. */
   kill(signal: 'SIGSEGV'): void;
   /**
-   * Has `free` called at the end of a server whose process goes on. It should release what the end of the process
-   * would. If it ends a thread, it returns a promise of that.
+   * Registers a callback that runs when an embedded server stops. `free` should release the resources that process exit
+   * would otherwise release. If it terminates a thread, it must return a promise that resolves when the thread has
+   * exited.
    */
   atExit(free: () => unknown): void;
   /**
-   * Like `atExit`, but `free` is called when the threads have ended. It is for what they use, too: the program could
-   * get the number of a closed file for one of its own, and a thread would write to that.
+   * Like `atExit`, but `free` runs after the server's threads have exited. Use it for resources that those threads also
+   * use: the application could reuse a closed file descriptor, and a thread that is still running would then write to
+   * the wrong file.
    */
   afterThreads(free: () => void): void;
 }

@@ -1,6 +1,5 @@
 /**
- * Huge pages for the shared memory. With them, random reads over a large data set miss the processor's cache of
- * addresses far less.
+ * Transparent huge pages for the shared memory. They greatly reduce TLB misses in random reads over a large data set.
  */
 import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
@@ -9,8 +8,8 @@ import { grantsAnyCommit } from './address-space.ts';
 const MODE_FILE = '/sys/kernel/mm/transparent_hugepage/enabled';
 
 /**
- * Returns true if the server should ask for huge pages: the kernel gives them only on request (`madvise`), and the user
- * has not said no.
+ * Returns true if the server should request huge pages: the kernel provides them only on request (mode `madvise`), and
+ * SKEIN_HUGE_PAGES is not `no`.
  */
 export function wantsHugePages(): boolean {
   if (process.env['SKEIN_HUGE_PAGES'] === 'no') return false;
@@ -22,9 +21,9 @@ export function wantsHugePages(): boolean {
 }
 
 /**
- * Returns true if the C library has to ask for them, which it does for all of its memory. With `node:ffi` the server
- * asks by itself, and only for the pages of its data. The C library commits all segments at the start, so the system
- * must allow that.
+ * Returns true if huge pages must be requested through libc's allocator, which then requests them for all its memory.
+ * With `node:ffi`, the server instead requests them itself, only for its data. Segments allocated by libc are all
+ * committed at startup, so the OS must allow that.
  */
 export function needsHugePagesFromLibc(): boolean {
   return !isBuiltin('node:ffi') && wantsHugePages() && grantsAnyCommit();

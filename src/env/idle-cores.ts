@@ -1,8 +1,8 @@
-/** How many cores of the machine have nothing to do. */
+/** Measures how many of the machine's CPU cores are idle. */
 import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 
-/** Sums over all cores, in ms. */
+/** CPU times summed over all cores, in ms. */
 interface CpuTimes {
   readonly idle: number;
   readonly all: number;
@@ -11,10 +11,13 @@ interface CpuTimes {
 /** /proc/stat counts in hundredths of a second. */
 const TICK_MS = 10;
 
-/** Reads the CPU times. Work of low priority gives way, so it counts as idle. */
+/**
+ * Reads the machine's cumulative CPU times. Low-priority (nice) time counts as idle, because such work yields the CPU
+ * to the server.
+ */
 export function cpuTimes(): CpuTimes {
   try {
-    // os.cpus() reads a file for each core, and leaves out the time in which a core waits for a disk.
+    // Prefer /proc/stat: os.cpus() reads one file per core and omits iowait time.
     const [user, nice, system, idle, disk] = readFileSync('/proc/stat', 'latin1').split(/ +/, 6).slice(1).map(Number);
     return { idle: (nice + idle + disk) * TICK_MS, all: (user + nice + system + idle + disk) * TICK_MS };
   } catch {
@@ -24,17 +27,17 @@ export function cpuTimes(): CpuTimes {
   }
 }
 
-/** Mean numbers of cores over the same time. */
+/** CPU usage, as average numbers of cores over one interval. */
 export interface CoreUse {
-  /** Infinity if the system does not count them, as some sandboxes do not. */
+  /** The number of idle cores, or Infinity if the OS reports no CPU times, as in some sandboxes. */
   readonly idle: number;
   /** The cores that this process has used. */
   readonly own: number;
 }
 
 /**
- * Returns a function that gives the use of cores since its last call, and zeros at the first one. Its argument is the
- * uptime in ms.
+ * Returns a function that reports the CPU usage since its previous call, or zeros on the first call. Its argument is
+ * the current uptime in ms.
  */
 export function coreUseMeter(): (uptimeMs: number) => CoreUse {
   let last: (CpuTimes & { ownMs: number; uptimeMs: number }) | null = null;

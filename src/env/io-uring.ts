@@ -1,15 +1,17 @@
 /**
- * An io_uring of Linux 6.1 or later, for one thread: it queues operations, and starts them all with one system call.
+ * A single-threaded io_uring instance (Linux 6.1 or later). It queues operations and submits them all with one system
+ * call.
  *
  *   queue ──► submission ring ──► enter ──► kernel ──► completion ring ──► takeCompletion
  *
- * The kernel completes operations on this thread, whenever it returns from a system call or an interrupt
- * (IORING_SETUP_COOP_TASKRUN). So stores need no barriers, only their order. With DEFER_TASKRUN it would do so only in
- * `enter`, but newer kernels then signal the eventfd after a grace period of RCU, and a request to a sleeping thread
- * waits 15 ms.
- * The layouts and numbers are those of <linux/io_uring.h>, the same on x86-64 and arm64.
+ * The kernel posts completions on this thread, whenever the thread returns from a system call or an interrupt
+ * (IORING_SETUP_COOP_TASKRUN). So ring updates need only program order, not memory barriers. With DEFER_TASKRUN,
+ * completions would be posted only in `enter`, but newer kernels then signal the eventfd only after an RCU grace
+ * period, which delays a request to a sleeping thread by 15 ms.
  *
- * Invariant: memory whose address the kernel has stays referenced until its operation has completed.
+ * The layouts and constants are from <linux/io_uring.h>, and are the same on x86-64 and arm64.
+ *
+ * Invariant: memory whose address was passed to the kernel stays referenced until its operation has completed.
  */
 import { type Libc, libc, type SystemCalls } from './libc.ts';
 
@@ -19,7 +21,7 @@ const SETUP_FLAGS = (1 << 7) | (1 << 8) | (1 << 9) | (1 << 12) | (1 << 3);
 const ENTER_GETEVENTS = 1;
 const REGISTER = { eventfd: 4, bufferRing: 22 } as const;
 const SUBMISSIONS_OFFSET = 0x10000000n;
-/** The words of struct io_uring_params. */
+/** Word offsets in struct io_uring_params. */
 const PARAMS = { cqEntries: 1, flags: 2, sqHead: 10, sqTail: 11, sqFlags: 14, sqArray: 16 } as const;
 const CQ_PARAMS = { head: 20, tail: 21, entries: 25, flags: 26 } as const;
 /** IORING_SQ_CQ_OVERFLOW and IORING_SQ_TASKRUN. */
@@ -44,31 +46,38 @@ const SUBMISSIONS = 512;
 const COMPLETIONS = 2048;
 const SUBMISSION_WORDS = 16;
 const TWO_32 = 4294967296;
-/** The kernel refuses submissions only while it is out of memory. */
+/** Retry limit for io_uring_enter. The kernel rejects submissions only while it is out of memory. */
 const MAX_FAILED_ENTERS = 1000;
 
 const RECEIVE_BUFFERS = 256;
 /**
- * An odd number of cache lines, so that the first lines of the buffers do not compete for the same places in the cache.
+ * Size of one receive buffer. It is an odd number of cache lines, so that the buffers' first lines do not map to the
+ * same cache sets.
  */
 export const RECEIVE_BUFFER_BYTES = 33 * 64;
 
-/** Thrown if this process cannot have an io_uring. The message says why. */
+/** Thrown if io_uring is unavailable to this process. The message gives the reason. */
 export class NoUringError extends Error {}
 
-/** Every operation has a `tag`, an int32 that comes back with its completions. */
+/**
+ * One thread's io_uring. Every operation carries a caller-chosen int32 `tag` (user_data), which is returned with its
+ * completions.
+ */
 export class IoUring {
-  /** Receives put their bytes here: buffer n begins at n × RECEIVE_BUFFER_BYTES. */
+  /** The receive buffers that are provided to the kernel. Buffer n starts at offset n × RECEIVE_BUFFER_BYTES. */
   readonly received: Buffer;
   /**
-   * The last completion that `takeCompletion` has taken: its result (bytes, or a negated errno), and its buffer or -1.
+   * The completion that `takeCompletion` last consumed: its tag, its result (a byte count or a negated errno), and the
+   * index of its receive buffer or -1.
    */
   tag = 0;
   result = 0;
   buffer = -1;
-  /** True if the operation goes on, and will complete again. */
+  /** True if that completion belongs to a multishot operation that will complete again (IORING_CQE_F_MORE). */
   hasMore = false;
-  /** The number of buffers that completions have taken, and that were not given back. */
+  /**
+   * The number of receive buffers that completions have delivered and that have not been returned with `releaseBuffer`.
+   */
   takenBuffers = RECEIVE_BUFFERS;
   readonly system: SystemCalls;
   private readonly libc: Libc;
@@ -79,7 +88,10 @@ export class IoUring {
   private readonly freeBuffers: Int32Array;
   private readonly freeBufferHalves: Uint16Array;
   private readonly receivedAddress: number;
-  /** A struct timespec. V8 would move a typed array this short, but not a buffer of its own. */
+  /**
+   * A struct timespec. It has an explicit ArrayBuffer, because V8 would otherwise store so small a typed array on its
+   * heap, where it can move.
+   */
   private readonly duration = new BigInt64Array(new ArrayBuffer(128));
   private readonly durationAddress: number;
   /** Indexes into `rings`. */
@@ -116,8 +128,8 @@ export class IoUring {
     this.submissions = new Int32Array(this.map(SUBMISSIONS * SUBMISSION_WORDS * 4, this.fd, SUBMISSIONS_OFFSET));
     this.freeBuffers = new Int32Array(this.map(RECEIVE_BUFFERS * 16, -1, 0n));
     this.freeBufferHalves = new Uint16Array(this.freeBuffers.buffer);
-    // Node.js frees the buffers of a thread that is terminated while receives still run. This memory stays until
-    // `close`.
+    // Use mmap, because Node.js frees a terminated thread's buffers even while receives are still in flight. This
+    // memory stays mapped until `close`.
     this.received = Buffer.from(this.map(RECEIVE_BUFFERS * RECEIVE_BUFFER_BYTES, -1, 0n));
     this.receivedAddress = Number(this.addressOf(this.received));
     this.durationAddress = Number(this.addressOf(this.duration));
@@ -139,7 +151,7 @@ export class IoUring {
     const argument = new BigUint64Array(new ArrayBuffer(128));
     argument.set(words);
     const result = this.system.call(SYSTEM_CALL.register, this.fd, BigInt(what), this.addressOf(argument), 1);
-    // Reading the argument keeps it alive during the call.
+    // Reading `argument` after the call keeps it from being garbage collected during the call.
     if (result < 0 || argument[0] !== words[0]) this.fail('the kernel refuses to set it up (see ulimit -l)');
   }
 
@@ -165,30 +177,32 @@ export class IoUring {
   }
 
   /**
-   * Receives from a socket into free buffers: `once`, or again and again until it fails, ends or is cancelled. Without
-   * a free buffer it fails.
+   * Queues a receive from a socket into a provided buffer. Unless `once` is true, it is multishot and repeats until an
+   * error, end of stream or cancellation. It fails if no buffer is free.
    */
   receive(tag: number, fd: number, once: boolean): void {
     this.queue(tag, OP_RECEIVE | WITH_BUFFERS | (once ? 0 : MULTISHOT), fd, 0, 0, 0);
   }
 
-  /** Sends what the socket takes at once. It completes during the `enter` that starts it. */
+  /** Queues a non-blocking send, which may be short. It completes during the `enter` that submits it. */
   send(tag: number, fd: number, address: number, bytes: number): void {
     this.queue(tag, OP_SEND, fd, address, bytes, SEND_FLAGS);
   }
 
-  /** Completes once, when `fd` can be read. */
+  /** Queues a one-shot poll that completes when `fd` is readable. */
   awaitInput(tag: number, fd: number): void {
     this.queue(tag, OP_POLL, fd, 0, 0, POLLIN);
   }
 
-  /** Completes after `micros`, which must be less than a second. */
+  /** Queues a timeout that completes after `micros` µs, which must be less than a second. */
   awaitTime(tag: number, micros: number): void {
     this.duration[1] = BigInt(micros * 1000);
     this.queue(tag, OP_TIMEOUT, -1, this.durationAddress, 1, 0);
   }
 
-  /** Ends the operation with the tag `target`, which is not negative, unless it has ended. */
+  /**
+   * Queues the cancellation of the operation tagged `target`, if that is still pending. `target` must not be negative.
+   */
   cancel(tag: number, target: number): void {
     this.queue(tag, OP_CANCEL, -1, target, 0, 0);
   }
@@ -206,7 +220,7 @@ export class IoUring {
     submissions[at + 8] = tag;
   }
 
-  /** Makes a buffer of a completion free for further receives. */
+  /** Returns a receive buffer that a completion delivered to the kernel, for use in further receives. */
   giveBack(buffer: number): void {
     const { freeBuffers, freeBufferHalves } = this;
     const at = (this.freeBuffersTail & (RECEIVE_BUFFERS - 1)) * 4;
@@ -216,25 +230,25 @@ export class IoUring {
     freeBuffers[at + 2] = RECEIVE_BUFFER_BYTES;
     freeBufferHalves[at * 2 + 6] = buffer;
     this.takenBuffers--;
-    // The tail is in the unused half word of the first entry.
+    // Publish the buffer ring's tail, which overlays the reserved 16-bit field of the first entry.
     freeBufferHalves[7] = this.freeBuffersTail = (this.freeBuffersTail + 1) & 0xffff;
   }
 
   // ---- the system call
 
-  /** True if `enter` has something to do without waiting. */
+  /** True if `enter` has operations to submit or pending completions to post. */
   get hasWork(): boolean {
     return this.queued !== 0 || (this.rings[this.at.sqFlags] & HAS_WORK) !== 0;
   }
 
-  /** True if `takeCompletion` has something to take. */
+  /** True if the completion ring is not empty. */
   get hasCompletions(): boolean {
     return this.rings[this.at.cqHead] !== this.rings[this.at.cqTail];
   }
 
   /**
-   * Starts all queued operations, and completes what is ready. It blocks until the ring has `completions`, or a signal
-   * comes.
+   * Submits all queued operations and lets the kernel post pending completions. Blocks until at least `completions` are
+   * in the completion ring, or a signal arrives.
    */
   enter(completions: number): void {
     const { system, fd } = this;
@@ -264,12 +278,18 @@ export class IoUring {
 
   // ---- waking an event loop
 
-  /** Makes the kernel signal this eventfd at each completion, while `signals` is on. Throws NoUringError. */
+  /**
+   * Registers an eventfd that the kernel signals on each completion while `signals` is on. Throws NoUringError on
+   * failure.
+   */
   signalTo(eventFd: number): void {
     this.register(REGISTER.eventfd, [BigInt(eventFd)]);
   }
 
-  /** After turning this on, check `hasWork` and `hasCompletions` again (rule "register, then check again"). */
+  /**
+   * Enables or disables eventfd notifications. After enabling them, check `hasWork` and `hasCompletions` again
+   * (rule "register, then check again").
+   */
   set signals(isOn: boolean) {
     Atomics.store(this.rings, this.at.cqFlags, isOn ? 0 : EVENTFD_DISABLED);
   }

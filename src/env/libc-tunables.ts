@@ -6,11 +6,14 @@ import { availableParallelism } from 'node:os';
 import { needsHugePagesFromLibc } from './huge-pages.ts';
 
 /**
- * glibc would give each thread a heap that keeps its own peak. Commands rarely call malloc, so this many cores share a
- * heap and its lock.
+ * The number of cores per malloc arena. By default glibc gives each thread its own arena, which retains its peak size.
+ * Commands rarely call malloc, so sharing an arena's lock costs little.
  */
 const CORES_PER_HEAP = 4;
-/** These thresholds make a heap return free space. Without them it keeps up to 64 MB once a large block was freed. */
+/**
+ * Fixed thresholds that make malloc return free memory to the OS. With the default dynamic thresholds, an arena retains
+ * up to 64 MB once a large block has been freed.
+ */
 const THRESHOLDS = [`mmap_threshold=${2 ** 20}`, `trim_threshold=${4 * 2 ** 20}`];
 
 /** Returns the value for GLIBC_TUNABLES. */

@@ -1,6 +1,6 @@
 /**
- * Functions of the C library, through `node:ffi` of Node.js 26. Nothing is compiled for them. Only this file uses that
- * experimental module, and the server works without it.
+ * Bindings to libc functions through `node:ffi` (Node.js 26), without any native addon. Only this file uses that
+ * experimental module, and the server also works without it.
  */
 import { runInThisContext } from 'node:vm';
 
@@ -19,15 +19,15 @@ interface Ffi {
 }
 
 /**
- * What io_uring needs. Functions that return a number return -1 for a failure; `errno` cannot be read, because V8 may
- * have changed it.
+ * The system calls that io_uring needs. Functions that return a number return -1 on failure. `errno` is not available,
+ * because V8 may have overwritten it.
  */
 export interface SystemCalls {
   /** Calls syscall(2) with the arguments of io_uring_setup or io_uring_register. */
   call(number: number, first: number, second: bigint, third: bigint, fourth: number): number;
   /**
-   * Calls syscall(2) with the arguments of io_uring_enter. Node.js passes seven arguments twice as fast as six, so none
-   * is left out.
+   * Calls syscall(2) with the arguments of io_uring_enter. All seven are passed, because Node.js makes a foreign call
+   * with seven arguments twice as fast as one with six.
    */
   enter(
     number: number,
@@ -38,17 +38,19 @@ export interface SystemCalls {
     mask: bigint,
     bytes: number,
   ): number;
-  /** Maps a file, or new memory if `fd` is -1. Returns null for a failure. */
+  /** Maps a file with mmap(2), or anonymous memory if `fd` is -1. Returns null on failure. */
   map(bytes: number, fd: number, offset: bigint): ArrayBuffer | null;
-  /** Unmaps what `map` has returned. Any later use of it ends the process. */
+  /** Unmaps a buffer that `map` returned. Any later access to the buffer crashes the process. */
   unmap(memory: ArrayBuffer): void;
   /** Reads from a socket without waiting. See recv(2). */
   receiveNow(fd: number, address: bigint, capacity: bigint): number;
-  /** Returns the end of a new pipe that is read. The other one is closed. */
+  /** Creates a pipe, closes its write end, and returns the descriptor of its read end. */
   openPipe(): number;
-  /** Makes `fd` the descriptor of a new eventfd that does not block. Returns false for a failure. */
+  /**
+   * Replaces `fd` with a new non-blocking eventfd under the same descriptor number (dup3). Returns false on failure.
+   */
   replaceByEventFd(fd: number): boolean;
-  /** Returns the descriptor that can be read when this thread's event loop has events. */
+  /** Returns libuv's backend descriptor, which becomes readable when this thread's event loop has pending events. */
   eventLoopFd(): number;
   close(fd: number): number;
 }
@@ -63,7 +65,7 @@ export interface Libc {
   /** See malloc_trim(3). It is null for C libraries other than glibc. */
   readonly mallocTrim: ((keptBytes: bigint) => number) | null;
   systemCalls(): SystemCalls;
-  /** Returns another function that the program exports. Throws if it has none of this name. */
+  /** Binds any other function that the Node.js executable exports. Throws if there is no such symbol. */
   foreign<Result>(result: Returned, name: string, types: Parameter[]): Foreign<Result>;
   /** Returns a copy of the C string at this address. */
   textAt(address: bigint): string;
@@ -71,7 +73,7 @@ export interface Libc {
 
 let loaded: Libc | null | undefined;
 
-/** Returns the functions, or null if the system is not Linux or this Node.js cannot call them. */
+/** Returns the libc bindings, or null if the OS is not Linux or `node:ffi` is unavailable. */
 export function libc(): Libc | null {
   if (loaded === undefined) loaded = process.platform === 'linux' ? load() : null;
   return loaded;
@@ -92,14 +94,15 @@ function load(): Libc | null {
       textAt: (address) => ffi.toString(address) ?? '',
     };
   } catch {
-    // The permission model, or a policy against executable memory, forbids foreign calls. INFO reports the consequence.
+    // The permission model, or a policy against executable memory, can forbid foreign calls. INFO shows the resulting
+    // fallbacks.
     return null;
   }
 }
 
 /**
- * Null names the program itself, which has the symbols of libuv and OpenSSL, and of glibc or musl. A library object
- * takes one signature per symbol.
+ * Binds a function of the Node.js executable (library path null), which provides the symbols of libuv, OpenSSL, and
+ * glibc or musl. Each call creates a new library object, because one object allows only one signature per symbol.
  */
 function foreign<Result>(ffi: Ffi, result: Returned, name: string, types: Parameter[]): Foreign<Result> {
   return new ffi.DynamicLibrary(null).getFunction(name, { return: result, arguments: types });
@@ -156,9 +159,12 @@ function ifPresent(open: () => Foreign): Foreign | null {
   }
 }
 
-/** The module warns that it is experimental. The program around an embedded server must still get its own warnings. */
+/**
+ * Runs `run` with process warnings suppressed, to hide the ExperimentalWarning of `node:ffi`. Warnings are restored
+ * afterwards, so an application that embeds the server still gets its own.
+ */
 function withoutWarnings<T>(run: () => T): T {
-  // Under Jest the global `process` is a copy.
+  // Get the real `process` object, because under Jest the global is a copy.
   const own = runInThisContext('process') as NodeJS.Process;
   const { emitWarning } = own;
   own.emitWarning = () => {};

@@ -2,14 +2,15 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 
-/** A container sees its own cgroup of version 1 here. */
+/** The path at which a container sees its own cgroup v1 memory controller. */
 const CGROUP_V1 = '/sys/fs/cgroup/memory';
 
-/** Returns the limit in bytes, or 0 if there is none below the memory of the machine. */
+/** Returns the limit in bytes, or 0 if there is no limit below the machine's total memory. */
 export function containerMemoryLimit(): number {
   let bytes = process.constrainedMemory();
   if (bytes === 0 || bytes >= totalmem()) return 0;
-  // Node.js reports a soft limit of version 1, too (docker --memory-reservation), but a process may exceed that.
+  // Node.js also reports the cgroup v1 soft limit (docker --memory-reservation), which a process may exceed. Use the
+  // hard limit in that case.
   if (bytes === cgroupNumber('memory.soft_limit_in_bytes')) bytes = cgroupNumber('memory.limit_in_bytes') ?? bytes;
   return bytes < totalmem() ? bytes : 0;
 }
@@ -19,7 +20,7 @@ function cgroupNumber(name: string): number | null {
   try {
     return Number(readFileSync(path, 'latin1'));
   } catch {
-    // There is no such cgroup, or no free file descriptor. The number of Node.js then stands.
+    // The cgroup does not exist, or no file descriptor is free. The caller then uses the value from Node.js.
     return null;
   }
 }

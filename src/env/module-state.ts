@@ -1,19 +1,23 @@
 /**
- * To allocate nothing, commands keep their cursors and the like in their modules. After the command these still refer
- * to its shard, and so would keep all memory of an embedded server that has ended. test/unit/embedded/closed-servers
- * finds those that are not registered here.
+ * Resets module-level state when an embedded server stops. To avoid allocations, commands reuse module-level objects
+ * such as cursors. After a command, these still reference its shard, and would keep all memory of a stopped server
+ * alive. test/unit/embedded/closed-servers detects such objects that are not registered here.
  */
 
 const resets: (() => void)[] = [];
 
-/** Has `reset` called whenever an embedded server of this thread has ended. No command is running then. */
+/**
+ * Registers `reset` to be called whenever an embedded server on this thread has stopped. No command is running at that
+ * time.
+ */
 export function afterEachServer(reset: () => void): void {
   resets.push(reset);
 }
 
 /**
- * Returns `object`. After each server its fields get their present values back, and the arrays that are empty now are
- * emptied again. So no use of it may depend on an earlier one.
+ * Registers a reusable module-level object and returns it. Whenever a server stops, the object's fields are restored to
+ * their current values, and its currently empty arrays are emptied again. The object must therefore carry no state from
+ * one use to the next.
  */
 export function reused<T extends object>(object: T): T {
   const fields = { ...object };
@@ -25,7 +29,7 @@ export function reused<T extends object>(object: T): T {
   return object;
 }
 
-/** Makes the modules of this thread let go of the servers that have used them. */
+/** Runs all registered resets, so that this thread's modules no longer reference stopped servers. */
 export function forgetServers(): void {
   for (const reset of resets) reset();
 }

@@ -1,6 +1,6 @@
 /**
- * The only place where threads are made. The library in the package has src/embedded/packed-thread.ts in its place,
- * because a program's bundler does not take files along that are named by a path.
+ * The only module that creates threads. The library bundle replaces it with src/embedded/packed-thread.ts, because an
+ * application's bundler does not include files that are referenced only by path.
  */
 import { createRequire } from 'node:module';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
@@ -8,44 +8,53 @@ import { limitsOfThreads } from './thread-memory.ts';
 
 const require = /* @__PURE__ */ createRequire(import.meta.url);
 /**
- * Most servers need no pool for a long time, so piscina is loaded with the first one. It is looked up now, because
- * Node.js remembers a package.json as missing for good if it once had no file descriptor to read it.
+ * The path of piscina, which is loaded with the first pool because most servers need none for a long time. The path is
+ * resolved now, because Node.js permanently caches a package.json as missing if it once had no free file descriptor to
+ * read it.
  */
 const PISCINA = /* @__PURE__ */ require.resolve('piscina');
 
-/** Threads that run tasks, each one task at a time. Idle threads do not keep the process alive. */
+/** A pool of threads, each of which runs one task at a time. Idle threads do not keep the process alive. */
 export interface ThreadPool<Task, Result> {
   /**
-   * Runs a copy of `task` on the next free thread. Rejects with a copy of what the task throws, which lacks fields
-   * such as `syscall`, or with the reason why a thread has ended or could not start.
+   * Runs a structured clone of `task` on the next free thread. Rejects with a clone of the error that the task throws,
+   * which lacks properties such as `syscall`, or with the reason why a thread exited or failed to start.
    */
   run(task: Task): Promise<Result>;
-  /** Ends the threads wherever they are. Unfinished and later tasks are rejected. */
+  /** Terminates the threads immediately. Unfinished and later tasks are rejected. */
   close(): Promise<void>;
 }
 
 export interface PoolOptions extends Pick<WorkerOptions, 'workerData' | 'resourceLimits'> {
-  /** These start at once. One that dies is not replaced until a task waits. */
+  /** The number of threads to start immediately. A thread that dies is not replaced until a task is waiting. */
   minThreads: number;
-  /** Further threads start when tasks wait. If the system refuses one of them, the process may end. */
+  /**
+   * The maximum number of threads. Additional threads start when tasks are waiting; if the OS cannot create one, the
+   * process may terminate.
+   */
   maxThreads: number;
-  /** The ms without a task after which a thread ends. By default threads stay. */
+  /** The idle time in ms after which a thread exits. By default, threads never exit. */
   idleTimeout?: number;
-  /** The export that runs a task, if it is not `runTask`. The library knows no other. */
+  /**
+   * The name of the exported task function. The default is `runTask`, the only name that the library bundle supports.
+   */
   name?: string;
-  /** Gets the error of a thread that fails while it has no task. The pool is closed then. */
+  /** Called with the error of a thread that fails while it is idle. The pool is then closed. */
   onIdleError?: (error: Error) => void;
 }
 
 /**
- * Starts a thread that runs `workers/<name>.ts`. Throws if the system refuses it; later failures are 'error' events of
- * the thread.
+ * Starts a thread that runs `workers/<name>.ts`. Throws if the thread cannot be created; later failures are emitted as
+ * the thread's 'error' event.
  */
 export function newThread(name: string, options: WorkerOptions = {}): Worker {
   return new Worker(entryOf(name), { ...options, resourceLimits: limitsOfThreads(1, options.resourceLimits) });
 }
 
-/** Starts a pool whose tasks go to the function that `workers/<name>.ts` exports. Throws if the system refuses. */
+/**
+ * Starts a pool whose tasks are run by a function exported from `workers/<name>.ts`. Throws if the threads cannot be
+ * created.
+ */
 export function newPool<Task, Result>(
   name: string,
   { onIdleError, ...options }: PoolOptions,
@@ -57,7 +66,7 @@ export function newPool<Task, Result>(
     ...options,
     resourceLimits: limitsOfThreads(Math.max(options.minThreads, 1), options.resourceLimits),
     filename: entryOf(name).href,
-    // A thread that waits in its event loop collects its garbage meanwhile.
+    // Make idle threads wait in their event loop instead of in Atomics.wait, so that they can collect garbage.
     atomics: 'disabled',
     stricterFIFO: true,
     recordTiming: false,
@@ -67,7 +76,7 @@ export function newPool<Task, Result>(
   pool.options.minThreads = 0;
   let end: { reason: unknown; done: Promise<void> } | null = null;
   const close = (reason: unknown): Promise<void> => (end ??= { reason, done: pool.destroy() }).done;
-  // A thread has failed without a task. Those in the queue would wait for it for ever.
+  // A thread has failed while idle. Close the pool, because queued tasks would otherwise wait for that thread forever.
   pool.on('error', (error) => {
     void close(error);
     onIdleError?.(error);
@@ -82,7 +91,8 @@ export function newPool<Task, Result>(
 }
 
 function entryOf(name: string): URL {
-  // A bundle does not change this URL, so this module lies as deep as its chunks (build.ts).
+  // The bundler does not rewrite this relative URL, so this module must be at the same directory depth as the bundle's
+  // chunks (build.ts).
   const ending = import.meta.filename.endsWith('.ts') ? '.ts' : '.js';
   return new URL(`../../workers/${name}${ending}`, import.meta.url);
 }

@@ -1,9 +1,9 @@
 /**
- * The socket on which systemd hears that the server is ready (NOTIFY_SOCKET). Node.js cannot open it, because it has no
- * Unix datagram sockets; and systemd by default accepts messages of the main process only, so a child process such as
- * systemd-notify cannot send them. But Node.js can write to a socket that is already open. So before the server starts,
- * the process runs a line of Perl or Python, which opens the socket and starts Node.js in its place: process id and
- * open files stay.
+ * Support for systemd's readiness notification socket (NOTIFY_SOCKET, see sd_notify(3)). Node.js cannot open this
+ * socket, because it lacks Unix datagram sockets. A child process such as systemd-notify cannot be used either, because
+ * by default systemd accepts messages only from the main process. But Node.js can write to a socket that is already
+ * open. So before the server starts, the process execs a short Perl or Python script that opens the socket and execs
+ * Node.js again, which preserves the pid and the descriptor.
  */
 import { accessSync, constants, writeSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
@@ -11,8 +11,8 @@ import { delimiter, join } from 'node:path';
 const DESCRIPTOR = 'SKEIN_NOTIFY_FD';
 
 /**
- * Each program gets the command to start as its arguments. If the socket cannot be opened, the command starts without
- * it.
+ * The helper scripts, in order of preference. Each opens the socket and execs the command given in its arguments. If
+ * the socket cannot be opened, the command starts without it.
  */
 const OPENERS: readonly (readonly string[])[] = [
   [
@@ -56,8 +56,8 @@ export interface Start {
 }
 
 /**
- * Returns how to start `command` with the socket open, or null if there is no such socket, this was tried before, or no
- * program can open it.
+ * Returns the execve parameters that start `command` with the notification socket open. Returns null if NOTIFY_SOCKET
+ * is not set, if this was already attempted, or if neither Perl nor Python is installed.
  */
 export function startWithNotifySocket(command: readonly string[], env: Environment): Start | null {
   if (!env['NOTIFY_SOCKET'] || env[DESCRIPTOR] !== undefined) return null;
@@ -69,7 +69,7 @@ export function startWithNotifySocket(command: readonly string[], env: Environme
   return null;
 }
 
-/** Sends lines such as `READY=1`. Returns why it failed, or null. */
+/** Sends state lines such as `READY=1` to systemd. Returns null on success, or the reason for the failure. */
 export function sendToManager(lines: string, env: Environment): string | null {
   if (!env['NOTIFY_SOCKET']) return 'NOTIFY_SOCKET not found';
   if (!env[DESCRIPTOR])

@@ -1,30 +1,36 @@
 /**
- * The OpenSSL that Node.js has in it, whose functions the program exports. Nothing is compiled for them. Only
- * ssl-context.ts and ssl-connection.ts call them, and own what they return.
+ * FFI bindings to the OpenSSL that is built into Node.js, whose functions the executable exports. No native addon is
+ * needed. Only ssl-context.ts and ssl-connection.ts call these functions, and they own the returned pointers.
  *
- * Invariant 1: of the memory of JavaScript, OpenSSL sees only `staging`. So no address is ever computed, and a wrong
- *              offset is an exception and not a memory error.
- * Invariant 2: this thread's queue of errors, which node:crypto shares, is emptied after each call that has failed.
+ * Invariant 1: `staging` is the only JavaScript memory that OpenSSL accesses. So there is no pointer arithmetic, and a
+ * wrong offset causes an exception rather than memory corruption.
+ * Invariant 2: this thread's OpenSSL error queue, which node:crypto shares, is cleared after every failed call.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../native-free-shm/bytes.ts';
 import { type Libc, libc } from './libc.ts';
 
-/** It holds the 16 KB of a record, also when they are encrypted in pieces of 512 bytes, as a client may ask for. */
+/**
+ * Size of the staging buffer. It fits 16 KB of plaintext after encryption, even as 512-byte records, which a client may
+ * negotiate.
+ */
 export const STAGING_BYTES = 24 * 1024;
-/** The numbers of commands and flags in these files are those of <openssl/ssl.h>, and hold for this major version. */
+/**
+ * The required OpenSSL major version. The control command and flag values in these files are from its <openssl/ssl.h>.
+ */
 const MAJOR_VERSION = 3;
 
-/** Thrown if OpenSSL refuses something. The message says what, and why. */
+/** Thrown if an OpenSSL call fails. The message names what failed and gives the reason. */
 export class OpenSslError extends Error {}
 
-/** Declares the functions. A pointer is a bigint, and 0n is null. Throws if one of them is missing. */
+/** Binds the OpenSSL functions. Pointers are bigints, with 0n for NULL. Throws if a function is missing. */
 function bind({ foreign }: Libc) {
   const [int, pointer, long] = ['int32', 'uint64', 'uint64'] as const;
   const returning =
     <Result>(result: 'int32' | 'uint64' | 'void') =>
     (name: string, ...types: ('int32' | 'uint64')[]) =>
       foreign<Result>(result, name, types);
-  // A long or a size that is declared with 32 bits loses its upper half, which is 0 in all of these.
+  // Results of type long or size_t are declared as 32 bits. That drops the upper half, which is 0 for all these
+  // functions.
   const [toInt, toPointer, toVoid] = [returning<number>(int), returning<bigint>(pointer), returning<void>('void')];
   const pemReader = (name: string) => toPointer(name, pointer, pointer, pointer, pointer);
   return {
@@ -77,13 +83,17 @@ function bind({ foreign }: Libc) {
   };
 }
 
-/** Moves up to `bytes` between the start of `staging` and a BIO or an SSL. Returns what OpenSSL does. */
+/**
+ * Transfers up to `bytes` between the start of `staging` and a BIO or SSL object. Returns the OpenSSL function's
+ * result.
+ */
 type Transfer = (object: bigint, bytes: number) => number;
 
 /**
- * Calls a Transfer. Node.js checks the arguments of a foreign call in JavaScript, which takes 300 ns unless V8 inlines
- * all of it, and then 80. In the middle of a command V8 has no budget left for that. This one call site for four
- * functions keeps it from inlining them, so each is compiled alone.
+ * Calls a Transfer through a call site that V8 does not inline. Node.js validates the arguments of a foreign call in
+ * JavaScript, which takes 80 ns if V8 inlines the validation completely and 300 ns otherwise. Inside a command's code,
+ * V8's inlining budget is already exhausted. Because four functions share this call site, each is compiled separately,
+ * with its own budget.
  */
 export function transfer(way: Transfer, object: bigint, bytes: number): number {
   return way(object, bytes);
@@ -92,10 +102,10 @@ export function transfer(way: Transfer, object: bigint, bytes: number): number {
 /** One thread's access to OpenSSL. */
 export class OpenSsl {
   readonly call: ReturnType<typeof bind>;
-  /** All bytes go to OpenSSL and come from it through this buffer. The next call may overwrite them. */
+  /** The staging buffer through which all bytes pass to and from OpenSSL. The next call may overwrite its contents. */
   readonly staging = Buffer.allocUnsafeSlow(STAGING_BYTES);
   readonly stagingAddress: bigint;
-  /** The calls that each request needs, for `transfer`. */
+  /** The four read and write calls on the path of every request. Invoke them through `transfer`. */
   readonly ways: Readonly<Record<'toBio' | 'fromBio' | 'toSsl' | 'fromSsl', Transfer>>;
   private readonly stagingView = new DataView(this.staging.buffer);
   private readonly sources = new LastView();
@@ -127,12 +137,15 @@ export class OpenSsl {
     else copyByView(this.targets.of(into), at, this.stagingView, 0, bytes);
   }
 
-  /** After a copy that was cut short, the bytes of another client would stand in for the rest. */
+  /** Throws if a copy was truncated, because the rest of the destination could still contain another client's bytes. */
   private checkCopy(copied: number, wanted: number): void {
     if (copied !== wanted) throw new RangeError(`only ${copied} of ${wanted} bytes fit`);
   }
 
-  /** Returns the address of a copy of `bytes` with a zero behind them. Throws OpenSslError if they are too many. */
+  /**
+   * Copies `bytes` into `staging` with a NUL terminator, and returns the address. Throws OpenSslError if they do not
+   * fit.
+   */
   stage(bytes: Buffer): bigint {
     if (bytes.length >= STAGING_BYTES) throw new OpenSslError(`a setting of ${bytes.length} bytes is too long`);
     this.staging[bytes.copy(this.staging)] = 0;
@@ -165,7 +178,10 @@ export class OpenSsl {
     }
   }
 
-  /** Throws OpenSslError unless `isDone`. `what` names the subject of the last call. */
+  /**
+   * Throws an OpenSslError with OpenSSL's reason unless `isDone`. `what` names the object that the failed call was
+   * processing.
+   */
   check(isDone: boolean, what: string): void {
     if (!isDone) throw new OpenSslError(`${what}: ${this.takeError()}`);
   }
@@ -180,7 +196,7 @@ export class OpenSsl {
     return staging.toString('latin1', 0, staging.indexOf(0));
   }
 
-  /** Returns the text for a result of the check of a certificate. */
+  /** Returns OpenSSL's description of a certificate verification result (X509_V_*). */
   verifyText(result: number): string {
     return this.libc.textAt(this.call.X509_verify_cert_error_string(BigInt(result)));
   }
@@ -188,7 +204,10 @@ export class OpenSsl {
 
 let loaded: OpenSsl | string | undefined;
 
-/** Returns this thread's OpenSSL, or why it cannot be called. It is looked up on first use. */
+/**
+ * Returns this thread's OpenSSL bindings, or a string that explains why they are unavailable. They are loaded on first
+ * use.
+ */
 export function openSsl(): OpenSsl | string {
   return (loaded ??= load());
 }

@@ -1,4 +1,4 @@
-/** Tells Linux what to do with the pages behind shared memory. It needs `node:ffi` (libc.ts). */
+/** madvise(2) and malloc_trim(3) calls for managing physical memory on Linux. Requires `node:ffi` (libc.ts). */
 import type { DiscardPages } from '../../native-free-shm/memory/page-pool.ts';
 import { type Libc, libc } from './libc.ts';
 
@@ -6,8 +6,8 @@ const MADV_DONTNEED = 4;
 const MADV_HUGEPAGE = 14;
 
 /**
- * Returns the function that gives pages back to the system, or null if this process cannot. The bytes read as zero
- * afterwards.
+ * Returns a function that releases pages to the OS (MADV_DONTNEED), or null if FFI is unavailable. Released pages read
+ * as zeros.
  */
 export function pageDiscarder(): DiscardPages | null {
   const functions = libc();
@@ -15,8 +15,8 @@ export function pageDiscarder(): DiscardPages | null {
 }
 
 /**
- * Asks for huge pages behind the first `bytes` of a buffer, which need only be reserved. Returns false if this process
- * cannot, or the system has none.
+ * Requests transparent huge pages (MADV_HUGEPAGE) for the first `bytes` of a buffer, which need not be committed yet.
+ * Returns false if FFI is unavailable or the kernel does not support them.
  */
 export function preferHugePages(buffer: SharedArrayBuffer, bytes: number): boolean {
   const functions = libc();
@@ -24,14 +24,17 @@ export function preferHugePages(buffer: SharedArrayBuffer, bytes: number): boole
 }
 
 /**
- * Makes the C library return the free pages of its heaps, where buffers and the compiler's work have been. It takes
- * some milliseconds.
+ * Makes glibc release the free pages of its heaps, left by buffers and the JIT compiler, to the OS (malloc_trim). Takes
+ * a few milliseconds.
  */
 export function trimHeapsOfLibc(): void {
   libc()?.mallocTrim?.(0n);
 }
 
-/** Advises only on pages that lie wholly inside the `length` bytes at `first`: the rest of the others may be in use. */
+/**
+ * Calls madvise for the OS pages that lie entirely within the `length` bytes at `first`. Partially covered pages are
+ * skipped, because the rest of such a page may be in use.
+ */
 function advise({ pageBytes, addressOf, madvise }: Libc, first: Uint8Array, length: number, advice: number): boolean {
   const page = BigInt(pageBytes);
   const address = addressOf(first);

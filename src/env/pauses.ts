@@ -1,7 +1,7 @@
-/** Pauses between the steps of work. They take real time, whatever a test has done to the timers. */
+/** Delays between steps of work. They use real timers, even if a test has installed fake timers. */
 import { setImmediate, setTimeout } from './real-time.ts';
 
-/** Resolves after some milliseconds. */
+/** Resolves after `ms` milliseconds. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
@@ -13,12 +13,12 @@ export function nextIteration(): Promise<void> {
 
 const neverChanged = new Int32Array(new SharedArrayBuffer(4));
 
-/** Blocks the whole thread for some milliseconds, which may be a fraction. */
+/** Blocks the calling thread for `ms` milliseconds, which may be fractional. */
 export function sleep(ms: number): void {
   Atomics.wait(neverChanged, 0, 0, ms);
 }
 
-/** Runs work that yields between its steps without any pause, and returns its result. */
+/** Runs an iterator of steps to completion without pausing between them, and returns its result. */
 export function runToEnd<Result>(steps: Iterator<unknown, Result>): Result {
   for (;;) {
     const step = steps.next();

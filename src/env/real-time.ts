@@ -1,6 +1,6 @@
 /**
- * The timers and the date of Node.js itself. The program around an embedded server may replace the global ones for its
- * tests, before or after this module is loaded, and the server has to go on.
+ * Node.js's real timers and Date. An application that embeds the server may replace the globals with fakes in its
+ * tests, before or after this module is loaded, and the server must keep working.
  */
 import { realTimer } from '../../native-free-shm/sync/real-timers.ts';
 
@@ -10,12 +10,12 @@ export const setInterval = realTimer('setInterval');
 export const clearInterval = realTimer('clearInterval');
 export const setImmediate = realTimer('setImmediate');
 
-/** Returns false for whatever a program has put in the place of a built-in function. */
+/** Returns true if `run` is a native function, and false for a replacement written in JavaScript. */
 export function isBuiltIn(run: unknown): boolean {
   return typeof run === 'function' && Function.prototype.toString.call(run).includes('[native code]');
 }
 
-/** The class Date. A test's stand-in may ignore its arguments, and need not have `now` or `parse`. */
+/** The real Date class. A test's fake Date may ignore its arguments, and may lack `now` or `parse`. */
 export const RealDate: DateConstructor =
   isBuiltIn(Date) && isBuiltIn(Date.now) ? Date : process.getBuiltinModule('node:vm').runInNewContext('Date');
 

@@ -1,14 +1,16 @@
 /** Faster imports for a server that runs from its TypeScript sources. */
-// The module is imported as a whole, because Node.js before 22.15 has no registerHooks, which the bundle does not need.
+// node:module is imported as a whole, because a named import of registerHooks would fail before Node.js 22.15. The
+// bundle does not need that function.
 import nodeModule from 'node:module';
 
 /**
- * Resolves relative imports in this thread without file access: they always name the complete path. Otherwise Node.js
- * checks for each module whether the file exists, whether it is a link, and which package.json applies: a third of the
- * CPU time that a worker needs to load its 375 modules. Not needed by the bundle (build.ts), which has a few dozen
- * files.
+ * Installs a hook that resolves this thread's relative imports without file system access, which is possible because
+ * they always specify the full file name. Otherwise Node.js checks for each module whether the file exists, whether it
+ * is a symbolic link, and which package.json applies. That is a third of the CPU time that a worker needs to load its
+ * 375 modules.
  *
- * `from` is the file name of the caller.
+ * `from` is the caller's file name. The function does nothing in the bundle (build.ts), which has only a few dozen
+ * files.
  */
 export function findModulesByPath(from: string): void {
   if (!from.endsWith('.ts') || typeof nodeModule.registerHooks !== 'function') return;

@@ -1,42 +1,47 @@
 /**
- * The server's side of one TLS connection in OpenSSL: an SSL between two memory BIOs. It knows no socket, and belongs
- * to no thread.
+ * The server side of one TLS connection: an OpenSSL SSL object between two memory BIOs. It is independent of any
+ * socket, and can be moved between threads.
  *
- *   records ──► feed ──► input BIO ──► handshake, read ──► plain bytes
- *   records ◄── output BIO ◄── encrypt ◄────────────────── plain bytes
+ *   records ──► feed ──► input BIO ──► handshake, read ──► plaintext
+ *   records ◄── output BIO ◄── encrypt ◄────────────────── plaintext
  *
- * Invariant 1: one object owns an SSL. After `free` or `handOver` it has no pointer, and its methods report failure.
- * Invariant 2: the input BIO holds at most STAGING_BYTES, because `feed` takes nothing until it is empty.
- * Invariant 3: the output BIO is emptied by each `encrypt`. The caller empties it after the other steps that write.
+ * Invariant 1: exactly one SslConnection owns an SSL. After `free` or `handOver` it has no pointer, and its methods
+ * report failure.
+ * Invariant 2: the input BIO contains at most STAGING_BYTES, because `feed` accepts nothing until it is empty.
+ * Invariant 3: each `encrypt` drains the output BIO. After the other methods that produce output, the caller must drain
+ * it with `takeOutput`.
  */
 import { type OpenSsl, STAGING_BYTES, transfer } from './openssl.ts';
 import type { SslContext } from './ssl-context.ts';
 
-/** The most plain bytes in a record. */
+/** The maximum plaintext size of a TLS record. */
 export const RECORD_BYTES = 16 * 1024;
-/** The most that `encrypt` makes of them. */
+/** The maximum output size of `encrypt` for RECORD_BYTES of plaintext. */
 export const MAX_ENCRYPTED_BYTES = STAGING_BYTES;
 
-/** The results of `handshake` and `read` that are no number of bytes. */
+/** The special results of `handshake` and `read`. Positive results mean success. */
 export const SSL_RESULT = {
-  /** A record is not complete, or had no data. */
+  /** No plaintext is available: the next record is incomplete, or contained no application data. */
   nothing: 0,
   /** The client has sent close_notify. */
   ended: -1,
-  /** The connection is of no further use. */
+  /** A fatal error occurred, and the connection must be closed. */
   failed: -2,
 } as const;
 
 const ERROR_WANT_READ = 2;
 const ERROR_ZERO_RETURN = 6;
 
-/** An SSL on its way to another thread. The memory is shared, so that it can be taken only once, of whatever copy. */
+/**
+ * An SSL pointer that is being handed over to another thread. It is stored in shared memory, so that it can be taken
+ * only once even if the message is copied.
+ */
 export type SslInTransit = BigUint64Array<SharedArrayBuffer>;
 
-/** Is told of each SSL that is made (1) and freed (-1). */
+/** Called with 1 when an SSL is created, and with -1 when it is freed. */
 export type SslCensus = (change: number) => void;
 
-/** Its owner must call `free` or `handOver`. Further calls of `free` do no harm. */
+/** One TLS connection. Its owner must call `free` or `handOver`. `free` is idempotent. */
 export class SslConnection {
   /** False if the input BIO is known to be empty. */
   hasInput: boolean;
@@ -68,7 +73,7 @@ export class SslConnection {
     return new SslConnection(context.library, ssl, census);
   }
 
-  /** Takes over the result of `handOver`. Throws if that has been done before. */
+  /** Creates a connection from the result of `handOver`. Throws if that result has already been taken over. */
   static takeOver(library: OpenSsl, transit: SslInTransit, census: SslCensus): SslConnection {
     const ssl = Atomics.exchange(transit, 0, 0n);
     if (ssl === 0n) throw new Error('a TLS connection is taken over twice');
@@ -84,7 +89,10 @@ export class SslConnection {
     this.hasInput = library.call.BIO_ctrl_pending(this.input) > 0;
   }
 
-  /** Takes the first bytes of buf[start, end), unless it `hasInput`. Returns where the rest begins. */
+  /**
+   * Copies a prefix of buf[start, end) into the input BIO, and returns the offset of the first unconsumed byte.
+   * Consumes nothing while `hasInput` is true.
+   */
   feed(buf: Buffer, start: number, end: number): number {
     if (this.hasInput || start >= end || !this.isOpen) return start;
     const { library } = this;
@@ -101,16 +109,20 @@ export class SslConnection {
     const { call } = this.library;
     call.ERR_clear_error();
     const result = this.conclude(call.SSL_accept(this.ssl));
-    // A step that has succeeded may leave errors, such as those of a foreign ticket.
+    // Even a successful step can leave errors in the queue, for example for a session ticket from another server.
     call.ERR_clear_error();
     return result;
   }
 
-  /** Decrypts the next record into `into`, which has RECORD_BYTES from `at` on. Returns its bytes, or an SSL_RESULT. */
+  /**
+   * Decrypts the next record into `into` at offset `at`, where RECORD_BYTES must be free. Returns the plaintext length,
+   * or an SSL_RESULT.
+   */
   read(into: Buffer, at: number): number {
     if (!this.isOpen) return SSL_RESULT.failed;
     const { call, ways } = this.library;
-    // An error that node:crypto has left would count as one of this call. Looking is much cheaper than clearing.
+    // Clear errors left by node:crypto, which would be attributed to this call. Peek first, because that is much
+    // cheaper than clearing.
     if (call.ERR_peek_error() !== 0) call.ERR_clear_error();
     const bytes = this.conclude(transfer(ways.fromSsl, this.ssl, RECORD_BYTES));
     if (bytes > 0) this.library.copyOut(into, at, bytes);
@@ -132,8 +144,8 @@ export class SslConnection {
   }
 
   /**
-   * Encrypts buf[start, end), which are 1 to RECORD_BYTES, into `into`, which has MAX_ENCRYPTED_BYTES from `at` on.
-   * Returns the number of bytes there, or SSL_RESULT.failed.
+   * Encrypts buf[start, end), which must be 1 to RECORD_BYTES long, into `into` at offset `at`, where
+   * MAX_ENCRYPTED_BYTES must be free. Returns the number of bytes written, or SSL_RESULT.failed.
    */
   encrypt(buf: Buffer, start: number, end: number, into: Buffer, at: number): number {
     const bytes = end - start;
@@ -154,28 +166,31 @@ export class SslConnection {
     return SSL_RESULT.failed;
   }
 
-  /** Returns the records that `handshake`, `read` and `shutDown` have made, or null if there are none. */
+  /**
+   * Drains and returns the TLS records that `handshake`, `read` and `shutDown` have produced, or null if there are
+   * none.
+   */
   takeOutput(): Buffer | null {
     const { library, output } = this;
     return this.isOpen && library.call.BIO_ctrl_pending(output) > 0 ? library.drain(output) : null;
   }
 
-  /** Makes the record close_notify, except after a fatal error, when OpenSSL forbids that. */
+  /** Queues a close_notify alert for `takeOutput`, except after a fatal error, when OpenSSL forbids SSL_shutdown. */
   shutDown(): void {
     if (!this.isOpen || this.failure !== '') return;
     this.library.call.SSL_shutdown(this.ssl);
     this.library.call.ERR_clear_error();
   }
 
-  /** True if the client has shown a valid certificate, in this handshake or for the session that it resumes. */
+  /** True if the client presented a valid certificate, in this handshake or in the session that it resumed. */
   get isCertified(): boolean {
     const { call } = this.library;
     return this.isOpen && call.SSL_get0_peer_certificate(this.ssl) !== 0n && call.SSL_get_verify_result(this.ssl) === 0;
   }
 
   /**
-   * Returns the client's certificate in PEM, or null unless it `isCertified`. DER would not do: Node.js first searches
-   * any input for PEM, and would take an unchecked certificate that the client has put into its own.
+   * Returns the client's certificate as PEM, or null unless `isCertified`. DER would be unsafe: Node.js first searches
+   * any input for PEM, and would parse an unverified certificate that the client had embedded in its own.
    */
   certificate(): Buffer | null {
     if (!this.isCertified) return null;
@@ -187,7 +202,10 @@ export class SslConnection {
     });
   }
 
-  /** Gives the SSL up. Whoever gets the result must pass it to `takeOver`. Throws if it is freed. */
+  /**
+   * Releases ownership of the SSL for a handover to another thread. The recipient must pass the result to `takeOver`.
+   * Throws if the connection is already freed or handed over.
+   */
   handOver(): SslInTransit {
     if (!this.isOpen) throw new Error('a TLS connection is handed over after its end');
     const transit = new BigUint64Array(new SharedArrayBuffer(BigUint64Array.BYTES_PER_ELEMENT));

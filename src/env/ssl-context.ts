@@ -1,8 +1,9 @@
 /**
- * An SSL_CTX of OpenSSL for a server: certificate, authorities, versions, ciphers and session tickets. It is set up as
- * `tls.createSecureContext` would do it.
+ * A server-side OpenSSL SSL_CTX: certificate, CAs, protocol versions, ciphers and session tickets. It is configured as
+ * `tls.createSecureContext` would configure it.
  *
- * Each connection holds a counted reference to it. So it may be freed while they are open, also on other threads.
+ * Each connection holds a counted reference to the context, so the context may be freed while connections are open,
+ * even on other threads.
  */
 import { constants, createPrivateKey } from 'node:crypto';
 import type { SecureVersion } from 'node:tls';
@@ -10,7 +11,10 @@ import type { OpenSsl } from './openssl.ts';
 
 export const SSL_TICKET_KEY_BYTES = 80;
 
-/** The names and meanings are those of `tls.createSecureContext`. Certificates, key and parameters are in PEM. */
+/**
+ * The options have the same names and meanings as in `tls.createSecureContext`. Certificates, key and DH parameters are
+ * in PEM format.
+ */
 export interface SslContextOptions {
   cert: string;
   key: string;
@@ -24,11 +28,11 @@ export interface SslContextOptions {
   honorCipherOrder: boolean;
   sessionTimeout: number;
   sessionIdContext: string;
-  /** It has SSL_TICKET_KEY_BYTES. */
+  /** The session ticket keys, exactly SSL_TICKET_KEY_BYTES long. */
   ticketKeys: Buffer;
-  /** True if clients are asked for a certificate. One that is not valid always ends the handshake. */
+  /** True to request a client certificate. An invalid certificate always fails the handshake. */
   requestCert: boolean;
-  /** True if it also ends without a certificate. */
+  /** True if the handshake also fails when the client sends no certificate. */
   rejectUnauthorized: boolean;
 }
 
@@ -53,7 +57,10 @@ const MODE_AUTO_RETRY = 4;
 const SESSION_CACHE_OFF = 0;
 const VERIFY_PEER = 1;
 const VERIFY_FAIL_WITHOUT_CERTIFICATE = 2;
-/** SSL_OP_NO_TX_CERTIFICATE_COMPRESSION and its RX: a short message of a stranger must not unpack into a long one. */
+/**
+ * SSL_OP_NO_TX_CERTIFICATE_COMPRESSION and SSL_OP_NO_RX_CERTIFICATE_COMPRESSION. Compression is disabled so that an
+ * unauthenticated peer cannot send a short message that decompresses into a long one.
+ */
 const NO_CERTIFICATE_COMPRESSION = 3n << 33n;
 const NO_BYTES = Buffer.alloc(0);
 
@@ -72,7 +79,7 @@ export class SslContext {
     this.context = call.SSL_CTX_new(call.TLS_server_method());
     library.check(this.context !== 0n, 'a context');
     try {
-      // The ciphers come first, because they may name the security level by which keys are judged.
+      // Set the ciphers first, because the list may set the security level against which keys are checked.
       this.setCiphers(options.ciphers);
       this.setProtocol(options);
       this.setAuthorities(options);
@@ -118,7 +125,8 @@ export class SslContext {
     library.check(this.control(CONTROL.maxVersion, VERSIONS[maxVersion]) === 1, 'the highest version');
     const order = honorCipherOrder ? constants.SSL_OP_CIPHER_SERVER_PREFERENCE : 0;
     library.call.SSL_CTX_set_options(this.context, BigInt(secureOptions) | BigInt(order) | NO_CERTIFICATE_COMPRESSION);
-    // SSL_read then returns after each record without data, so that these can be counted.
+    // Without auto-retry, SSL_read returns after each record that has no application data, so that such records can be
+    // counted.
     this.control(CONTROL.clearMode, MODE_AUTO_RETRY);
   }
 
@@ -126,7 +134,7 @@ export class SslContext {
     const { library, context } = this;
     const { call } = library;
     const store = call.SSL_CTX_get_cert_store(context);
-    // As in Redis, the handshake does not list the CAs. Java refuses a handshake message of more than 32 KB.
+    // As in Redis, the CAs are trusted but not listed in the handshake. Java rejects handshake messages over 32 KB.
     const trust = (one: bigint): number => call.X509_STORE_add_cert(store, one);
     for (const text of ca)
       library.withBio(Buffer.from(text), (bio) => {
@@ -142,7 +150,7 @@ export class SslContext {
     library.withBio(Buffer.from(cert), (bio) => {
       const use = (one: bigint): number => call.SSL_CTX_use_certificate(context, one);
       this.useNext(bio, call.PEM_read_bio_X509_AUX, call.X509_free, use, 'the certificate');
-      // The 1 asks for a reference of its own.
+      // The argument 1 makes the context take its own reference (SSL_CTX_add1_chain_cert).
       const add = (one: bigint): number => this.control(CONTROL.addToChain, 1, one);
       while (this.useNext(bio, call.PEM_read_bio_X509, call.X509_free, add, 'the chain of the certificate'));
     });
@@ -165,7 +173,7 @@ export class SslContext {
     });
   }
 
-  /** Sessions are resumed by tickets only, so clients can make no cache grow. */
+  /** Configures session resumption by tickets only. There is no server-side session cache that clients could fill. */
   private setSessions({ sessionIdContext, sessionTimeout, ticketKeys }: SslContextOptions): void {
     const { library, context } = this;
     const { call } = library;
@@ -178,8 +186,8 @@ export class SslContext {
   }
 
   /**
-   * Reads the next object of a PEM text, lends it to `use`, which must return 1, and frees it. Returns false if there
-   * is none.
+   * Reads the next PEM object from `bio`, passes it to `use`, and frees it. Returns false if there are no more objects.
+   * Throws OpenSslError unless `use` returns 1.
    */
   private useNext(
     bio: bigint,
@@ -190,7 +198,7 @@ export class SslContext {
   ): boolean {
     const { library } = this;
     library.call.ERR_clear_error();
-    // Without a passphrase, be it an empty one, OpenSSL would ask at the terminal for that of an encrypted object.
+    // Pass an empty passphrase, because without one OpenSSL would prompt on the terminal for an encrypted object.
     const object = read(bio, 0n, 0n, library.stage(NO_BYTES));
     if (object === 0n) return false;
     const result = use(object);

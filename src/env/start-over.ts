@@ -1,10 +1,16 @@
-/** A new start under the same process id, for what must be in the environment from the beginning (src/main.ts). */
+/**
+ * Re-executes the process under the same pid, to apply environment variables that are read only at process start
+ * (src/main.ts).
+ */
 import { accessSync, constants } from 'node:fs';
 
-/** Replaces this process. Returns if the system refuses, as under an emulator: the server works without it, too. */
+/**
+ * Replaces this process with execve. If that fails, as under an emulator, prints a warning and returns; the server also
+ * works without it.
+ */
 export function startOver(path: string, args: readonly string[], env: NodeJS.ProcessEnv): void {
   try {
-    // Node.js 22 and 24 abort if the call fails, so they are spared what can be foreseen.
+    // Check access first, because Node.js 22 and 24 abort if execve fails.
     accessSync(path, constants.X_OK);
     process.execve!(path, args, env);
   } catch (error) {

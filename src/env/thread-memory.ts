@@ -1,12 +1,18 @@
-/** What a new thread takes from the system. If V8 does not get that, it ends the whole process. */
+/**
+ * Estimates the memory that a new thread needs. It is checked in advance, because V8 aborts the whole process if it
+ * cannot get that memory.
+ */
 import type { ResourceLimits } from 'node:worker_threads';
 import { addressRoom, commitRoom } from '../../native-free-shm/system-room.ts';
 
-/** V8 would take 512 MB for the machine code of each thread, and Linux counts it. Until Node.js 22 it was this much. */
+/**
+ * The code range of each thread, which was the default up to Node.js 22. V8 would otherwise take 512 MB per thread,
+ * which Linux counts against the memory limits.
+ */
 const CODE_RANGE_MB = 128;
-/** The default of Node.js. */
+/** Node.js's default stack size for a worker thread. */
 const STACK_MB = 4;
-/** The heap of a thread that has just started, and some room for the other threads. */
+/** The heap of a newly started thread, plus some headroom for the other threads. */
 const HEAP_MB = 64;
 /** V8 reserves this much for the tables of each thread, without committing it. */
 const TABLES_MB = 256;
@@ -14,14 +20,20 @@ const MIB = 2 ** 20;
 
 const DEFAULTS = { codeRangeSizeMb: CODE_RANGE_MB, stackSizeMb: STACK_MB };
 
-/** Returns false if Linux has no memory for `count` new threads now. Other systems commit only what a thread uses. */
+/**
+ * Returns false if Linux cannot currently provide the memory for `count` new threads. Always true on other systems,
+ * which commit only what a thread uses.
+ */
 export function hasMemoryForThreads(count: number, wanted: ResourceLimits): boolean {
   const { codeRangeSizeMb, stackSizeMb } = { ...DEFAULTS, ...wanted };
   const bytes = count * (codeRangeSizeMb + stackSizeMb + HEAP_MB) * MIB;
   return bytes <= commitRoom() && bytes + count * TABLES_MB * MIB <= addressRoom();
 }
 
-/** Returns the limits to start `count` threads with. Throws an error with `syscall` if there is no memory for them. */
+/**
+ * Returns the resource limits for starting `count` threads. Throws an error with a `syscall` property if there is not
+ * enough memory for them.
+ */
 export function limitsOfThreads(count: number, wanted: ResourceLimits = {}): ResourceLimits {
   if (hasMemoryForThreads(count, wanted)) return { ...DEFAULTS, ...wanted };
   throw Object.assign(new Error('the system has no memory for another thread'), { syscall: 'mmap' });

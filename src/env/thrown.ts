@@ -1,6 +1,6 @@
 /**
- * Tells what kind of error was thrown. `instanceof` cannot: Jest runs the server in a realm of its own, and errors of
- * Node.js and of compiled Lua code come from another one.
+ * Classifies thrown values without relying on `instanceof`, which fails across realms: Jest runs the server in its own
+ * realm, while errors from Node.js and from compiled Lua code come from another.
  */
 import { isNativeError } from 'node:util/types';
 
@@ -9,7 +9,7 @@ export function isError(thrown: unknown): thrown is Error {
   return thrown instanceof Error || isNativeError(thrown);
 }
 
-/** Returns the text of an error for the log, with its stack. */
+/** Formats a thrown value for the log, including its stack trace if it has one. */
 export function stackOf(thrown: unknown): string {
   return isError(thrown) ? (thrown.stack ?? thrown.message) : String(thrown);
 }
@@ -19,12 +19,12 @@ export function isSystemError(thrown: unknown): thrown is NodeJS.ErrnoException 
   return isError(thrown) && 'syscall' in thrown;
 }
 
-/** Returns true for the error with which the engine reports a full stack or a failed allocation. */
+/** Returns true for a RangeError, which V8 throws for a stack overflow or a failed allocation. */
 export function isRangeError(thrown: unknown): thrown is RangeError {
   return isError(thrown) && thrown.name === 'RangeError';
 }
 
-/** Returns true if the system has refused the memory for a buffer. */
+/** Returns true for the RangeError of a failed buffer allocation. */
 export function isAllocationFailure(thrown: unknown): thrown is RangeError {
   return isRangeError(thrown) && thrown.message.includes('allocation failed');
 }

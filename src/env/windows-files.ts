@@ -1,6 +1,6 @@
 /**
- * Renames on Windows. It replaces no directory, not even an empty one, and no file that any program has open. Virus
- * scanners and indexers open each new file for a moment, and a backup reads a snapshot for minutes.
+ * Rename support for Windows, which cannot replace a directory, even an empty one, or a file that any process has open.
+ * Virus scanners and indexers briefly open every new file, and a backup may read a snapshot for minutes.
  */
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -10,17 +10,23 @@ import { isSystemError } from './thrown.ts';
 
 export const IS_WINDOWS = process.platform === 'win32';
 
-/** The pauses between the attempts at a rename. They add up to a second. */
+/** The delays between attempts to rename a file. They total one second. */
 const DELAYS_MS = [1, 4, 15, 30, 50, 100, 200, 300, 300];
 
-/** Returns true if the error may only say that another program has the file open. Windows has no code for just that. */
+/**
+ * Returns true if the error may be caused by another process having the file open. Windows has no error code specific
+ * to that case.
+ */
 function isHeldOpen(error: unknown): boolean {
   return IS_WINDOWS && isSystemError(error) && ['EPERM', 'EACCES', 'EBUSY'].includes(error.code ?? '');
 }
 
 const statOf = (path: string): fs.Stats | undefined => fs.lstatSync(path, { throwIfNoEntry: false });
 
-/** Renames as other systems do. Blocks for up to a second while a file is open, then throws the system's error. */
+/**
+ * Renames with POSIX semantics. While the file is open in another process, blocks and retries for up to a second, then
+ * throws the system error.
+ */
 export function renameOnWindows(from: string, to: string): void {
   // This throws unless the directory is empty.
   if (statOf(to)?.isDirectory() && statOf(from)?.isDirectory()) fs.rmdirSync(to);
@@ -47,14 +53,15 @@ export async function renameInPool(from: string, to: string): Promise<void> {
 }
 
 /**
- * Replaces the file `to` after a rename has failed with `error`. Throws that, unless a reader can be the cause. An open
- * file can still be moved away, if its reader allows it, as Node.js and the copy functions of Windows do.
+ * Fallback for replacing the file `to` after a rename failed with `error`. Rethrows `error` unless the cause may be
+ * that `to` is open in another process. It first moves `to` aside, which works if the reader permits it, as Node.js and
+ * Windows's copy functions do.
  *
- * For a moment there is no file `to`. So its reader calls `completeReplacement` first.
+ * `to` briefly does not exist, so code that loads it must call `completeReplacement` first.
  */
 export function replaceOpenFile(error: unknown, from: string, to: string): void {
   if (!isHeldOpen(error) || statOf(to)?.isFile() !== true) throw error;
-  // The name can stay taken until the reader is done.
+  // Use a random name, because a deleted file's name can stay in use until its reader closes it.
   const aside = join(dirname(to), `temp-replaced-${randomHex(4)}`);
   renameOnWindows(from, successorOf(to));
   try {

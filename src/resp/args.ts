@@ -1,16 +1,16 @@
 /**
- * The arguments of one command: ranges of bytes in a buffer.
+ * The arguments of one command, as byte ranges in a buffer.
  *
  *   buf   … *3\r\n $3\r\n SET \r\n $1\r\n k \r\n $1\r\n v \r\n …
  *            ^frameStart  ^starts[0] ^ends[0]                ^frameEnd
  *
- * Each thread has one such object and fills it again for every command. Code that needs the arguments longer calls
- * `copyOwned()`.
+ * Each thread has one Args object, which it reuses for every command. Code that needs the arguments after the command
+ * returns must call `copyOwned()`.
  *
  * Invariant 1: only the first `count` elements of `starts` and `ends` are valid.
  * Invariant 2: frameStart >= 0 only if buf[frameStart, frameEnd) is exactly this command as a canonical RESP multibulk
- *              frame, which may be copied verbatim (journal, replicas). Inline commands, frames with line ends other
- *              than CR LF, and renamed commands (rename-command) have -1.
+ * frame, which may be copied verbatim (journal, replicas). It is -1 for inline commands, frames with line ends other
+ * than CR LF, and renamed commands (rename-command).
  */
 import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
 import { newArray, newPooledBuffer } from '../../native-free-shm/system-room.ts';
@@ -21,8 +21,8 @@ const KEPT_CAPACITY = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
 /**
- * The longest argument that becomes a string; every key fits. V8 has no strings of 512 MiB, and far shorter ones can
- * exhaust a thread's heap when they are joined or changed, which no `catch` survives.
+ * The maximum length of an argument that is converted to a string; every key is within it. V8 cannot create strings of
+ * 512 MiB, and concatenating or transforming much shorter strings can exhaust a thread's heap, which cannot be caught.
  */
 export const MAX_TEXT_BYTES = 16 * 1024 * 1024;
 
@@ -41,13 +41,13 @@ export class Args {
   ends: Int32Array;
   frameStart = -1;
   frameEnd = -1;
-  /** The argument whose hash and shard have been computed, or 0 if there is none yet. */
+  /** The index of the key argument for which `keyHash` and `keyShard` have been computed, or 0 if there is none yet. */
   located = 0;
   keyHash = 0;
   keyShard = 0;
   /**
-   * The slot of that argument. It is valid only where keys are split by slot, and only for a command that has just
-   * arrived.
+   * The hash slot of argument `located`. Valid only if keys are sharded by slot, and only for a command that has just
+   * been received.
    */
   keySlot = 0;
 
@@ -57,7 +57,10 @@ export class Args {
     this.ends = newArray(Int32Array, capacity);
   }
 
-  /** Grows the capacity to `count` arguments, at least doubling. Keeps the existing ones. */
+  /**
+   * Grows the capacity to at least `count` arguments and at least twice its current value. Existing arguments are
+   * preserved.
+   */
   grow(count: number): void {
     if (count <= this.starts.length) return;
     const capacity = Math.max(count, this.starts.length * 2, FIRST_CAPACITY);
@@ -69,14 +72,17 @@ export class Args {
     this.ends = ends;
   }
 
-  /** Releases the memory that a huge command needed, when a smaller one follows. */
+  /**
+   * Shrinks the offset arrays after a command with very many arguments, if the next command has only `count`. Discards
+   * their contents.
+   */
   shrink(count: number): void {
     if (this.starts.length <= KEPT_CAPACITY || count > KEPT_CAPACITY) return;
     this.starts = new Int32Array(KEPT_CAPACITY);
     this.ends = new Int32Array(KEPT_CAPACITY);
   }
 
-  /** Forgets a command that has ended if it lies in a long buffer, so that the buffer can be collected. */
+  /** Drops the reference to a finished command's buffer if it is large, so that the buffer can be garbage collected. */
   dropLongBuffer(): void {
     if (this.buf.length <= LONG_BUFFER_BYTES) return;
     this.buf = NO_BYTES;
@@ -98,14 +104,17 @@ export class Args {
     return this.buf.toString('latin1', this.starts[i], this.ends[i]);
   }
 
-  /** Works like `text`, but cuts a long argument after `maxBytes`. It suits logs, and look-ups that must not throw. */
+  /**
+   * Like `text`, but truncates the argument to `maxBytes` instead of throwing. Use it for logs and for lookups that
+   * must not throw.
+   */
   textPrefix(i: number, maxBytes: number = MAX_TEXT_BYTES): string {
     return this.buf.toString('latin1', this.starts[i], Math.min(this.ends[i], this.starts[i] + maxBytes));
   }
 
   /**
-   * Compares argument i with a word in lower case. The case of ASCII letters in the argument does not matter. A zero
-   * byte ends the argument, as it does for Redis, which accepts such options and passes them on to its replicas.
+   * Compares argument i with a lower-case ASCII keyword, ignoring case. A NUL byte terminates the argument, as in
+   * Redis, which accepts such options and propagates them to its replicas.
    */
   equalsIgnoreCase(i: number, lowerAscii: string): boolean {
     const start = this.starts[i];
@@ -149,9 +158,9 @@ export class Args {
   }
 
   /**
-   * Returns arguments that stay valid, for a command that waits or goes to another thread
-   * (rule "waiting clients own their input"). A huge frame stays in its buffer (lasting-buffers.ts), so the bytes must
-   * not be changed or transferred.
+   * Returns a copy that stays valid after the read buffer is reused, for a command that waits or moves to another
+   * thread (rule "waiting clients own their input"). A very large frame shares its write-once buffer instead
+   * (lasting-buffers.ts), so the bytes must not be modified or transferred.
    */
   copyOwned(): Args {
     const own = new Args(Math.max(this.count, 1));
@@ -171,14 +180,14 @@ export class Args {
     return own;
   }
 
-  /** Returns a copy in which argument i has another text (latin1). */
+  /** Returns a copy in which argument i is replaced by the latin1 string `text`. */
   replaced(i: number, text: string): Args {
     return this.rewritten((k) => (k === i ? text : null));
   }
 
   /**
-   * Returns a copy with the texts (latin1) that `textOf` returns; null keeps the argument. It is asked twice, so that
-   * nothing is kept per argument.
+   * Returns a copy in which each argument is replaced by the latin1 string that `textOf` returns, or kept if it returns
+   * null. `textOf` is called twice per argument, so that its results need not be stored.
    */
   rewritten(textOf: (i: number) => string | null): Args {
     const copy = new Args(this.count);
@@ -197,12 +206,12 @@ export class Args {
     return copy;
   }
 
-  /** Makes arguments from texts (latin1). */
+  /** Creates an Args from latin1 strings. */
   static of(...texts: string[]): Args {
     return Args.ofList(texts);
   }
 
-  /** Works like `of`, for more texts than a call can take. */
+  /** Like `of`, but takes an array, which may be longer than the argument limit of a JavaScript call. */
   static ofList(texts: readonly string[]): Args {
     const args = new Args(Math.max(texts.length, 1));
     args.buf = Buffer.from(texts.join(''), 'latin1');

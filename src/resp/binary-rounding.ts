@@ -24,7 +24,7 @@ export function bitLength(n: bigint): number {
     doubleBits.setFloat64(0, nearest);
     const high = doubleBits.getInt32(0);
     const bits = (high >> 20) - 1022;
-    // Rounding up to a power of two adds a bit.
+    // If the conversion to double rounded n up to a power of two, `bits` is one too high.
     const isPowerOfTwo = ((high & 0xfffff) | doubleBits.getInt32(4)) === 0;
     return isPowerOfTwo && n < nearest ? bits - 1 : bits;
   }
@@ -33,8 +33,8 @@ export function bitLength(n: bigint): number {
 }
 
 /**
- * Returns n / 2^drop, rounded. `inexact` means that the exact number is above n, by less than 1.
- * Rounding up can make the result one bit longer than the part of n that is kept.
+ * Returns n / 2^drop, rounded to nearest with ties to even. `inexact` is the sticky bit: the exact value exceeds n by
+ * less than 1. Rounding up can carry, making the result one bit longer than the retained bits of n.
  */
 export function dropBits(n: bigint, drop: number, inexact: boolean): bigint {
   if (drop <= 0) return n << BigInt(-drop);

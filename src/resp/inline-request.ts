@@ -1,7 +1,7 @@
 /**
- * Inline commands: words in one line, as typed into telnet. Words may be quoted as in Redis: "…" supports the escapes
- * \n \r \t \b \a, \xHH and \any; '…' supports \' only. A closing quote must be followed by a blank or by the end of the
- * line.
+ * Parses inline commands: space-separated arguments on one line, as typed into telnet. Arguments may be quoted as in
+ * Redis's sdssplitargs: "…" supports the escapes \n \r \t \b \a, \xHH and \any; '…' supports only \'. A closing quote
+ * must be followed by whitespace or the end of the line.
  */
 import type { Args } from './args.ts';
 
@@ -19,15 +19,17 @@ function isSpace(byte: number): boolean {
   return byte === SPACE || (byte >= TAB && byte <= CR);
 }
 
-/** Returns true if this byte ends an unquoted word. \v and \f do not: they are only skipped before a word. */
+/**
+ * Returns true if this byte terminates an unquoted argument. \v and \f do not; they are only skipped before an
+ * argument.
+ */
 function endsWord(byte: number): boolean {
   return byte === SPACE || byte === TAB || byte === CR || byte === LF;
 }
 
 /**
- * Splits the line buf[start, end) into the words of `args`.
- * Returns false if a quote is not closed correctly. Without quotes the words are ranges of `buf`, otherwise of a new
- * buffer.
+ * Splits the line buf[start, end) into arguments and stores them in `args`. Returns false if a quote is not closed
+ * correctly. The arguments are ranges of `buf` if the line contains no quotes, and otherwise of a new buffer.
  */
 export function splitInline(buf: Buffer, start: number, end: number, args: Args): boolean {
   args.frameStart = args.frameEnd = -1;
@@ -53,7 +55,7 @@ function addRange(args: Args, start: number, end: number): void {
   args.ends[i] = end;
 }
 
-/** A line with quotes: its words are decoded into a new buffer. */
+/** Parser for a line that contains quotes. It decodes the arguments into a new buffer. */
 class QuotedLine {
   private readonly buf: Buffer;
   private pos: number;
@@ -81,7 +83,9 @@ class QuotedLine {
     }
   }
 
-  /** Reads one word. A quote may open in the middle of a word, but the word must end where the quote closes. */
+  /**
+   * Reads one argument. A quote may open in the middle of an argument, but the argument must end at the closing quote.
+   */
   private word(): boolean {
     while (this.pos < this.end) {
       const byte = this.buf[this.pos];

@@ -1,11 +1,14 @@
-/** Buffers in which no byte is written twice. So a waiting command can keep its arguments there, without a copy. */
+/**
+ * Write-once buffers, in which no byte is ever overwritten. A waiting command can keep its arguments in such a buffer
+ * without copying them.
+ */
 
 import { copyOf } from '../../native-free-shm/bytes.ts';
 import { newBuffer } from '../../native-free-shm/system-room.ts';
 
 const lasting = new WeakSet<ArrayBufferLike>();
 
-/** Allocates an uninitialized buffer in which the caller promises to write no byte twice. */
+/** Allocates an uninitialized write-once buffer. The caller must never write a byte of it twice. */
 export function lastingBuffer(bytes: number): Buffer {
   const buf = newBuffer(bytes);
   lasting.add(buf.buffer);
@@ -18,8 +21,8 @@ export function isLasting(buf: Buffer): boolean {
 }
 
 /**
- * Returns these bytes, in a buffer that does not change. A short part is copied, because it would hold on to the whole
- * buffer.
+ * Returns buf[start, end) in memory that will not change: a view if the range covers more than half of a write-once
+ * buffer, and otherwise a copy. A short view would keep the whole buffer alive.
  */
 export function keptBytes(buf: Buffer, start: number, end: number): Buffer {
   const isMostOfIt = 2 * (end - start) > buf.buffer.byteLength;

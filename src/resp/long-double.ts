@@ -1,7 +1,7 @@
 /**
- * The 80-bit long double of x86, with 64 bits of mantissa and exponents up to 2^16383. Redis computes INCRBYFLOAT with
- * it. Whole results must have the same digits as in Redis, and a double has 11 bits too few, so the type is emulated
- * with BigInt.
+ * Emulates the x86 80-bit long double (64-bit mantissa, exponents up to 2^16383), which Redis uses for INCRBYFLOAT.
+ * Integer results must have the same digits as in Redis, and a double has 11 fewer mantissa bits, so the type is
+ * emulated with BigInt.
  *
  *   value = (negative ? -1 : 1) * mantissa * 2^exponent
  *
@@ -12,22 +12,22 @@ import { bitLength, dropBits } from './binary-rounding.ts';
 const ZERO = 48;
 const MINUS = 45;
 const POINT = 46;
-/** A double holds any number of this many digits. */
+/** A double represents every integer with up to this many decimal digits exactly. */
 const EXACT_DIGITS = 15;
 
 const MANTISSA_BITS = 64;
 const MANTISSA_LIMIT = 1n << 64n;
-/** The exponent of the mantissa's last bit. */
+/** The range of `exponent`, which is the binary exponent of the mantissa's least significant bit. */
 const MIN_EXPONENT = -16445;
 const MAX_EXPONENT = 16383 - 63;
-/** Redis refuses longer texts. */
+/** The maximum length of a number string. Redis rejects longer strings. */
 const MAX_TEXT_BYTES = 5 * 1024 - 1;
 /** Decimal places in formatLongDouble(). */
 const DECIMALS = 17;
 const TEN_TO_DECIMALS = 10n ** BigInt(DECIMALS);
 /**
- * Beyond ± this decimal exponent every number overflows or becomes zero, because texts have at most MAX_TEXT_BYTES
- * digits.
+ * Decimal exponents are clamped to ± this value. Beyond it, every number overflows or underflows to zero, because a
+ * string has at most MAX_TEXT_BYTES digits.
  */
 const EXPONENT_BOUND = 20_000;
 
@@ -77,7 +77,10 @@ export function parseLongDouble(buf: Buffer, start: number, end: number): LongDo
   return infinite === null ? null : infinity(infinite[1] === '-');
 }
 
-/** Parses up to 30 digits with an optional minus and point, without making strings. Returns null for other texts. */
+/**
+ * Fast path: parses up to 30 digits with an optional minus sign and decimal point, without creating strings. Returns
+ * null for any other syntax.
+ */
 function parsePlainDecimal(buf: Buffer, start: number, end: number): LongDouble | null {
   const negative = buf[start] === MINUS;
   let head = 0;
@@ -130,14 +133,17 @@ function bounded(exponentText: string): number {
   return Math.max(-EXPONENT_BOUND, Math.min(EXPONENT_BOUND, Number(exponentText)));
 }
 
-/** Returns null for a number that has overflowed or rounded to zero: strtold reports those, and Redis refuses them. */
+/**
+ * Returns `value`, or null if it has overflowed or underflowed to zero. strtold reports both as range errors, and Redis
+ * rejects them.
+ */
 function inRange(value: LongDouble): LongDouble | null {
   return value.range === 'finite' && value.mantissa !== 0n ? value : null;
 }
 
 /**
- * Returns n * 2^exponent (n > 0), rounded to a long double. `inexact` means that the exact number is a little more than
- * n.
+ * Returns n * 2^exponent (n > 0), rounded to a long double. `inexact` is the sticky bit: the exact value is slightly
+ * greater than n.
  */
 function rounded(negative: boolean, n: bigint, exponent: number, inexact: boolean): LongDouble {
   const bits = bitLength(n);
@@ -164,8 +170,8 @@ export function addLongDoubles(a: LongDouble, b: LongDouble): LongDouble {
   if (b.mantissa === 0n) return a;
   const [high, low] = a.exponent >= b.exponent ? [a, b] : [b, a];
   const distance = high.exponent - low.exponent;
-  // If the exponents are farther apart than this, the smaller number only affects the direction of rounding, so a
-  // nearer one replaces it.
+  // If the exponents differ by more than this, the smaller operand affects only the rounding direction. It is then
+  // replaced by a single sticky bit at this distance.
   const near = MANTISSA_BITS * 2 + 4;
   const lowMantissa = distance > near ? 1n : low.mantissa;
   const lowExponent = distance > near ? high.exponent - near : low.exponent;

@@ -1,4 +1,4 @@
-/** Parses numbers in arguments and formats numbers in replies. Accepts, refuses and writes exactly what Redis does. */
+/** Parses numbers in arguments and formats numbers in replies. Accepts, rejects and writes exactly what Redis does. */
 import { bitLength, dropBits, productError } from './binary-rounding.ts';
 
 const ZERO = 48;
@@ -11,8 +11,8 @@ export const MIN_INT64 = -(2n ** 63n);
 export const MAX_INT64 = 2n ** 63n - 1n;
 
 /**
- * Parses buf[start, end) as a whole number: no '+', no blanks, no leading zeros, no "-0".
- * Returns NaN if it is not a number, or if it is outside ±(2^53 - 1) (then use `parseInt64`).
+ * Parses buf[start, end) as a decimal integer, as strictly as Redis's string2ll: no '+', no spaces, no leading zeros,
+ * no "-0". Returns NaN if it is not an integer, or if it is outside ±(2^53 - 1) (use `parseInt64` for those).
  */
 export function parseInteger(buf: Uint8Array, start: number, end: number): number {
   if (start >= end) return Number.NaN;
@@ -27,7 +27,8 @@ export function parseInteger(buf: Uint8Array, start: number, end: number): numbe
     if (digit >>> 0 > 9) return Number.NaN;
     value = value * 10 + digit;
   }
-  // A value of 16 digits may have been rounded, but never from outside the range into it.
+  // A 16-digit value may have been rounded, but rounding never turns an unsafe integer into a safe one, so this check
+  // is exact.
   if (value > Number.MAX_SAFE_INTEGER) return Number.NaN;
   return negative ? -value : value;
 }
@@ -42,7 +43,7 @@ export function parseInt64(buf: Uint8Array, start: number, end: number): bigint 
   const digits = end - first;
   if (digits < 1 || digits > 19) return null;
   if (buf[first] === ZERO) return digits === 1 && !negative ? 0n : null;
-  // The digits are read in two parts, because a double holds each of them exactly.
+  // Accumulate the last 10 digits and the leading digits separately, so that each fits exactly into a double.
   const middle = Math.max(first, end - 10);
   let high = 0;
   let low = 0;
@@ -58,8 +59,8 @@ export function parseInt64(buf: Uint8Array, start: number, end: number): bigint 
 }
 
 /**
- * Works like `parseInteger` for all of int64, but returns the nearest double beyond ±2^53. It suits limits, and
- * arguments that are only compared. Returns NaN if it is not a number, or out of range.
+ * Like `parseInteger` for the whole int64 range, but rounds to the nearest double beyond ±2^53. Suitable for limits and
+ * for arguments that are only compared. Returns NaN if it is not an integer or is out of range.
  */
 export function parseLong(buf: Uint8Array, start: number, end: number): number {
   const value = parseInteger(buf, start, end);
@@ -72,9 +73,9 @@ export function parseLong(buf: Uint8Array, start: number, end: number): number {
 const MAX_DIGITS = 22;
 
 /**
- * Returns the value of decimal digits, or of octal ones with `base` 8. If it needs more than 64 bits, the result is
- * some number that does, too: parsing takes more than linear time, and callers only need to see that the number is too
- * large.
+ * Parses a string of decimal digits, or of octal digits with `base` 8. If the value exceeds 64 bits, the result may be
+ * any number that also exceeds 64 bits: BigInt parsing takes superlinear time, and callers only need to detect the
+ * overflow.
  */
 export function digitsValue(digits: string, base: 8 | 10 = 10): bigint {
   const significant = digits.replace(/^0+/, '');
@@ -108,16 +109,17 @@ export function parseFloatStrict(buf: Buffer, start: number, end: number): numbe
   return first === MINUS ? -value : value;
 }
 
-/** A smaller whole number stays below 2^53 when one more digit is appended. */
+/** Any integer below this value stays below 2^53 when one more digit is appended. */
 const MAX_HEAD = 9e14;
 const MAX_TAIL_DIGITS = 8;
 
 /**
- * Parses an unsigned decimal number without allocating. Returns NaN if the general parser must decide: for other
- * syntax, more than about 23 significant digits, a last digit outside 1 … 1e-22, or a near tie between two doubles.
+ * Fast path: parses an unsigned decimal number without allocating. Returns NaN if the general parser is needed: for
+ * other syntax, more than about 23 significant digits, a last digit whose place value is outside 1 … 1e-22, or a value
+ * too close to a tie between two doubles.
  */
 function parseDecimal(buf: Buffer, start: number, end: number): number {
-  // The digits are read in two parts, because a double holds each part exactly.
+  // Accumulate the digits in a head and a tail, so that each fits exactly into a double.
   let head = 0;
   let tail = 0;
   let tailDigits = 0;
@@ -172,8 +174,8 @@ function isInf(buf: Buffer, start: number, end: number): boolean {
 }
 
 /**
- * Each digit can match in one place only. Otherwise a long text that is no number would take time by the square of its
- * length.
+ * Matches a decimal number. The pattern is unambiguous (each digit can match in only one place), because backtracking
+ * would otherwise take quadratic time on a long invalid string.
  */
 const DECIMAL = /^(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/;
 const HEXADECIMAL = /^0[xX]([\da-fA-F]*)(?:\.([\da-fA-F]*))?(?:[pP]([+-]?\d+))?$/;
@@ -236,7 +238,7 @@ export function writeInteger(buf: Uint8Array, pos: number, n: number): number {
   return writeDigits(buf, pos, (n - high * 1e9) | 0, 9);
 }
 
-/** Returns the number of decimal digits of n, from 0 to 2^31-1. */
+/** Returns the number of decimal digits of n, which must be in 0 … 2^31-1. */
 function digitsOf(n: number): number {
   if (n < 10000) return n < 100 ? (n < 10 ? 1 : 2) : n < 1000 ? 3 : 4;
   if (n < 1_000_000) return n < 100_000 ? 5 : 6;
@@ -274,7 +276,7 @@ function writeDigits(buf: Uint8Array, pos: number, n: number, digits: number): n
 
 // ---- text forms of doubles
 
-/** Whole numbers up to here (2^62) are written with all their digits. */
+/** Integers up to this magnitude (2^62) are formatted with all their digits, without an exponent. */
 const WHOLE_LIMIT = 2 ** 62;
 
 /** Formats a double as Redis 7.2 does in replies: "inf", "-inf", "nan", "-0", or the fewest digits that identify it. */
@@ -302,7 +304,10 @@ export function formatDouble(x: number): string {
   return sign + layOut(digits, Number(exponentText), sign.length);
 }
 
-/** Formats d.ddd × 10^exponent. `digits` has all digits, without the point. */
+/**
+ * Formats d.ddd × 10^exponent in fixed or scientific notation, choosing as Redis does. `digits` contains the
+ * significant digits without a decimal point.
+ */
 function layOut(digits: string, exponent: number, signLength: number): string {
   const count = digits.length;
   // The last digit has the place value 10^last.

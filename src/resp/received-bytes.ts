@@ -3,13 +3,13 @@ import { newPooledBuffer } from '../../native-free-shm/system-room.ts';
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /**
- * The unread bytes of a stream that arrives in chunks: buf[start, buf.length). Time and memory are linear in their
- * number, however they are cut. No byte is ever overwritten, so views of `buf` stay valid.
+ * Buffers the unread bytes of a stream that arrives in chunks: buf[start, buf.length). Time and memory are linear in
+ * the number of bytes, regardless of the chunk boundaries. No byte is ever overwritten, so views of `buf` stay valid.
  */
 export class ReceivedBytes {
   buf = NO_BYTES;
   start = 0;
-  /** The memory that begins with `buf`. Its rest is free. */
+  /** The underlying allocation. `buf` is its filled prefix, and the rest is free for further chunks. */
   private space = NO_BYTES;
 
   get length(): number {
@@ -17,9 +17,10 @@ export class ReceivedBytes {
   }
 
   /**
-   * Adds a chunk, which the caller must not change afterwards. `buf` and `start` may change. `expectedBytes` saves
-   * copies if the length of the first message is known. It is allocated, so it must have a bound. Throws like
-   * `newBuffer`; the stream then has a gap, and must end.
+   * Appends a chunk, which the caller must not modify afterwards. `buf` and `start` may change. If the length of the
+   * first message is known, pass it as `expectedBytes` to avoid repeated copying; that much memory is allocated, so the
+   * caller must bound it. Throws a RangeError if there is not enough memory; the stream then has a gap and must be
+   * closed.
    */
   add(chunk: Buffer, expectedBytes = 0): void {
     const kept = this.length;
@@ -36,7 +37,7 @@ export class ReceivedBytes {
     this.buf = this.space.subarray(0, end + chunk.copy(this.space, end));
   }
 
-  /** Marks bytes as read. After the last one, the memory is let go. */
+  /** Consumes `bytes` bytes. Releases the buffer when no unread bytes remain. */
   skip(bytes: number): void {
     if ((this.start += bytes) < this.buf.length) return;
     this.buf = this.space = NO_BYTES;

@@ -1,4 +1,7 @@
-/** Decodes replies in RESP2 and RESP3 into trees of plain objects. It does not trust the bytes. */
+/**
+ * Decodes RESP2 and RESP3 replies into trees of plain objects. It validates its input, so it is safe for untrusted
+ * peers.
+ */
 import { ReceivedBytes } from './received-bytes.ts';
 
 export type ReplyKind =
@@ -44,13 +47,13 @@ const AGGREGATES: Readonly<Record<string, ReplyKind>> = {
 const VERBATIM_PREFIX = 'txt:'.length;
 const CR = 13;
 const LF = 10;
-/** The max nesting, because the users of replies are recursive. */
+/** The maximum nesting depth of a reply. It is limited because the code that processes replies is recursive. */
 const MAX_DEPTH = 1024;
-/** About what the object of one element takes of the heap. */
+/** The approximate heap size of one decoded element. */
 const ELEMENT_BYTES = 64;
 
 export interface DecoderOptions {
-  /** The max size of one reply: its bytes, and 64 more for each element. The default is 2 GiB. */
+  /** The maximum size of one reply, counted as its encoded bytes plus 64 per element. The default is 2 GiB. */
   readonly maxBytes?: number;
   /** The default is latin1, which gives one character for each byte. */
   readonly encoding?: 'latin1' | 'utf8';
@@ -58,19 +61,19 @@ export interface DecoderOptions {
 
 interface OpenReply {
   readonly kind: ReplyKind;
-  /** The items so far, or null for an attribute, which nobody sees. */
+  /** The items decoded so far, or null for a RESP3 attribute, which is discarded. */
   readonly items: Reply[] | null;
   missing: number;
 }
 
-/** Decodes a stream of replies, in a time that is linear in its length, however it is cut into chunks. */
+/** Incrementally decodes a stream of replies, in time linear in its length regardless of the chunk boundaries. */
 export class ReplyDecoder {
   private readonly input = new ReceivedBytes();
   private readonly maxBytes: number;
   private readonly encoding: BufferEncoding;
-  /** The size of the parts of the current reply that are decoded. */
+  /** The size of the current reply's already decoded elements, counted towards `maxBytes`. */
   private usedBytes = 0;
-  /** This many unread bytes are known to have no line end. */
+  /** The number of unread bytes that have already been searched for a line end without finding one. */
   private searched = 0;
   /** Aggregates whose items are still being read, the innermost one last. */
   private readonly open: OpenReply[] = [];
@@ -86,8 +89,8 @@ export class ReplyDecoder {
   }
 
   /**
-   * Returns the next complete reply, or null while bytes of it are missing. Throws on bytes that are no reply, and on a
-   * reply that is too large or too deep. The decoder is of no use after that.
+   * Returns the next complete reply, or null if more bytes are needed. Throws on a protocol error, and on a reply that
+   * is too large or too deeply nested. The decoder must not be used after it has thrown.
    */
   next(): Reply | null {
     for (let part = this.readPart(); part !== undefined; part = this.readPart()) {
@@ -99,7 +102,10 @@ export class ReplyDecoder {
     return null;
   }
 
-  /** Adds a finished part to the aggregate that it belongs to. Returns the reply that is complete with it, or null. */
+  /**
+   * Adds a decoded element to the innermost open aggregate, and closes the aggregates that it completes. Returns the
+   * top-level reply if that is now complete, or null.
+   */
   private close(part: Reply): Reply | null {
     let done = part;
     for (let parent = this.open.at(-1); parent !== undefined; parent = this.open.at(-1)) {
@@ -112,7 +118,10 @@ export class ReplyDecoder {
     return done;
   }
 
-  /** Reads a line, a string, or the head of an aggregate. Returns undefined if bytes are missing, null for a head. */
+  /**
+   * Decodes one element: a simple type, a bulk string or an aggregate header. Returns undefined if more bytes are
+   * needed, and null for a header whose items follow.
+   */
   private readPart(): Reply | null | undefined {
     const { buf, start, length } = this.input;
     const end = buf.indexOf(LF, start + this.searched) + 1;
@@ -147,7 +156,7 @@ export class ReplyDecoder {
     return null;
   }
 
-  /** Passes the bytes of a part, which end at `end`, and returns it. */
+  /** Consumes the input up to offset `end`, adds the element to the reply's size, and returns `part`. */
   private finish<Part>(end: number, part: Part): Part {
     const bytes = end - this.input.start;
     this.usedBytes += bytes + ELEMENT_BYTES;
@@ -166,7 +175,9 @@ function protocolError(reason: string): Error {
   return new Error(`Protocol error, ${reason}`);
 }
 
-/** Returns the whole replies in `bytes`. Throws like `ReplyDecoder.next`. */
+/**
+ * Decodes all complete replies in `bytes`, ignoring an incomplete reply at the end. Throws like `ReplyDecoder.next`.
+ */
 export function decodeReplies(bytes: Buffer, options?: DecoderOptions): Reply[] {
   const decoder = new ReplyDecoder(options);
   const replies: Reply[] = [];

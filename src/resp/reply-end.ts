@@ -12,9 +12,15 @@ for (const type of '*~>') BY_TYPE[type.charCodeAt(0)] = FOLLOWED_BY.replies;
 BY_TYPE['%'.charCodeAt(0)] = FOLLOWED_BY.pairs;
 BY_TYPE['|'.charCodeAt(0)] = FOLLOWED_BY.pairsAndReply;
 
-/** Finds the ends of replies that arrive in pieces, and looks at no element twice. It trusts the bytes to be valid. */
+/**
+ * Finds the ends of replies that arrive in chunks, without scanning any complete element twice. The input must be valid
+ * RESP; it is not checked.
+ */
 export class ReplyScanner {
-  /** Bytes of the current reply that are passed, or that a bulk string is known to have. */
+  /**
+   * The known minimum length of the current incomplete reply: the bytes already scanned, plus the declared payload of a
+   * bulk string in progress.
+   */
   knownBytes = 0;
   private owed = 1;
 
@@ -47,7 +53,7 @@ export class ReplyScanner {
   }
 }
 
-/** Returns the position after the reply that begins at `start` of `buf`. Throws if it is not whole. */
+/** Returns the offset after the reply that starts at `start` of `buf`. Throws if the reply is incomplete. */
 export function replyEnd(buf: Buffer, start: number): number {
   const end = new ReplyScanner().scan(buf, start, buf.length);
   if (end < 0) throw new Error('a reply is incomplete');
@@ -55,12 +61,14 @@ export function replyEnd(buf: Buffer, start: number): number {
 }
 
 const FIRST_LINE = /(?:[+-][^\r\n]*|[:(]-?\d+|,[\w.+-]+|#[tf]|_|[$*]-1|[$=*~%](\d{1,9}))\r\n/y;
-/** The max nesting, because some readers of replies are recursive. */
+/**
+ * The maximum nesting depth that `isOneReply` accepts. It is limited because some consumers of replies are recursive.
+ */
 const MAX_DEPTH = 128;
 
 /**
- * Returns true if these bytes are exactly one reply. `replyEnd` and other readers trust their input, so bytes that a
- * client can write must pass this first.
+ * Returns true if `bytes` is exactly one valid reply in protocol version `resp`. `replyEnd` and other readers trust
+ * their input, so client-controlled bytes must pass this check first.
  */
 export function isOneReply(bytes: Buffer, resp: number): boolean {
   const text = bytes.toString('latin1');

@@ -1,20 +1,22 @@
 /**
- * Writes RESP2 or RESP3 replies, one after the other, into the reply buffer of its thread.
+ * Encodes RESP2 or RESP3 replies consecutively into a thread's reply buffer.
  *
  *   buf   | taken over | replies so far |          free          |
  *         0            ^floor           ^pos                     ^buf.length
  *
- * The buffer doubles when it is full. `takeOver` hands the written bytes to a caller that keeps them, because a socket
- * could not send them at once. The writer continues after them, or in a new buffer if little space is left.
+ * The buffer doubles when it is full. If a socket cannot send the written bytes immediately, the caller takes ownership
+ * of them with `takeOver`. The writer then continues after them, or in a new buffer if little space is left.
  *
- * The buffer does not grow for bytes beyond `max`. The output is then *cut*: further writes only advance `pos`, so a
- * handler that has begun to change data can finish. Whoever sets `max` must check `isCut` before using the bytes.
+ * The buffer does not grow beyond `max`. The output is then *truncated*: further writes only advance `pos`, so that a
+ * handler that has begun to modify data can finish. Code that sets `max` must check `isTruncated` before it uses the
+ * bytes.
  *
- * If the system has no memory for a larger buffer, a write throws a RangeError, or with `mustFinish` cuts the output.
+ * If there is no memory for a larger buffer, a write throws a RangeError, or truncates the output if `mustFinish`
+ * returns true.
  *
- * Invariant 1: bytes below `floor` belong to such callers and are never written again.
- * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: bytes keep their offsets, only `buf` is
- *              replaced.
+ * Invariant 1: bytes below `floor` belong to the callers of `takeOver` and are never overwritten.
+ * Invariant 2: positions (`pos`, marks) stay valid when the buffer grows: `buf` is replaced, but bytes keep their
+ * offsets.
  */
 
 import { copyInto, copyOf } from '../../native-free-shm/bytes.ts';
@@ -22,7 +24,7 @@ import { hasRoomForBuffers, isGranted, newBuffer } from '../../native-free-shm/s
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
 
 const FIRST_BYTES = 256 * 1024;
-/** A larger buffer is replaced by one of FIRST_BYTES when it is empty. */
+/** A buffer larger than this is replaced by a buffer of FIRST_BYTES as soon as it is empty. */
 const KEPT_BYTES = 4 * 1024 * 1024;
 /** After takeOver(), the writer stays in the same buffer if at least this much is free. */
 const WORTH_KEEPING_BYTES = 64 * 1024;
@@ -31,16 +33,16 @@ const NOT_CUT = -1;
 
 /** The space for a header or number: type byte, sign, 19 digits, CR LF, and the CR LF after a payload. */
 const HEADER_BYTES = 32;
-/** Texts up to here are copied by a loop, which is faster than a call. */
+/** Strings up to this length are copied by a loop, which is faster than calling Buffer.write. */
 const LOOP_CHARACTERS = 24;
-/** Payloads up to here are copied through views, longer ones by Buffer.copy. */
+/** Payloads up to this length are copied through DataViews, and longer payloads with Buffer.copy. */
 const VIEW_BYTES = 192;
 
 const CR = 13;
 const LF = 10;
 /** CR and LF as one little-endian number. */
 const CR_LF = CR | (LF << 8);
-/** Smaller lengths have one or two digits. */
+/** Bulk strings below this length have a one- or two-digit length, and use SHORT_HEADERS. */
 const SHORT_BYTES = 100;
 /** The first four bytes of a bulk string's header as one little-endian number, indexed by the string's length. */
 const SHORT_HEADERS = Int32Array.from({ length: SHORT_BYTES }, (_, length) =>
@@ -68,23 +70,26 @@ const LETTER_T = 116;
 const LETTER_F = 102;
 const QUEUED = Buffer.from('+QUEUED\r\n');
 
-/** Encodes replies for the protocol version in `resp`. Texts are latin1, one byte per character. */
+/** Encodes replies for the protocol version in `resp`. Strings are written as latin1, one byte per character. */
 export class ReplyWriter {
   buf: Buffer;
   pos = 0;
   /** The RESP version of the client. */
   resp: 2 | 3 = 2;
   /**
-   * Output buffer limit: a client whose replies pass this position is disconnected, so a long reply may stop there
-   * unfinished.
+   * The output buffer limit, as a position in `buf`. A client whose replies exceed it is disconnected, so a long reply
+   * may be left incomplete there.
    */
   max = Number.POSITIVE_INFINITY;
-  /** Is asked before the buffer grows. It returns true if the running code cannot fail any more. */
+  /**
+   * Called before the buffer grows. If it returns true, the running code must not be interrupted by an exception, so a
+   * failed allocation truncates the output instead of throwing.
+   */
   mustFinish: (() => boolean) | null = null;
   private floor = 0;
-  /** The position of the first byte that was dropped, or NOT_CUT. */
+  /** The position of the first dropped byte, or NOT_TRUNCATED. */
   private cutAt = NOT_CUT;
-  /** The length of `buf`. It is 0 while the output is cut, which sends every write to `grow`. */
+  /** The length of `buf`, or 0 while the output is truncated, which sends every write to `grow`. */
   private limit: number;
   /** A view of all of `buf`. */
   private view: DataView;
@@ -117,17 +122,20 @@ export class ReplyWriter {
     this.pos = pos + QUEUED.length;
   }
 
-  /** Writes a status reply; line ends in the text become blanks. */
+  /** Writes a simple string (status) reply. CR and LF in `text` are replaced by spaces, or dropped at its end. */
   simple(text: string): void {
     this.line(PLUS, text);
   }
 
-  /** Writes an error reply; the text begins with its code ('ERR …'), line ends in it become blanks. */
+  /**
+   * Writes an error reply. `text` must start with the error code ('ERR …'). CR and LF are replaced by spaces, or
+   * dropped at its end.
+   */
   error(text: string): void {
     this.line(MINUS, text);
   }
 
-  /** Writes a whole number, |n| < 2^53. */
+  /** Writes an integer reply, |n| < 2^53. */
   integer(n: number): void {
     if (this.pos + HEADER_BYTES > this.limit && !this.grow(HEADER_BYTES)) return;
     const buf = this.buf;
@@ -144,7 +152,7 @@ export class ReplyWriter {
     this.pos = pos + 2;
   }
 
-  /** Writes a whole number of 64 bits. */
+  /** Writes a 64-bit integer reply. */
   bigInteger(n: bigint): void {
     this.line(COLON, n.toString());
   }
@@ -163,12 +171,12 @@ export class ReplyWriter {
 
   /** Writes a double, formatted by `formatDouble`. In RESP2 it is a bulk string. */
   double(x: number): void {
-    // Whole numbers, which most scores are, need no string. Zero has a sign.
+    // Fast path for integers, which most scores are: no string is created. Zero is excluded, because it may be -0.
     if (this.resp === 2 && x !== 0 && Number.isSafeInteger(x)) this.bulkNumber(x);
     else this.doubleText(formatDouble(x));
   }
 
-  /** Writes a number that is formatted already (long doubles). In RESP2 it is a bulk string. */
+  /** Writes an already formatted number, such as a long double, as a RESP3 double or a RESP2 bulk string. */
   doubleText(text: string): void {
     if (this.resp === 2) this.bulkText(text);
     else this.line(COMMA, text);
@@ -219,7 +227,7 @@ export class ReplyWriter {
     this.endLine(this.pos + length);
   }
 
-  /** Works like `bulk`, with one more byte before the bytes and one behind them. */
+  /** Like `bulk`, but encloses bytes[start, end) between the bytes `first` and `last`. */
   bulkBetween(first: number, bytes: Buffer, start: number, end: number, last: number): void {
     const length = end - start + 2;
     if (this.pos + length + HEADER_BYTES > this.limit && !this.grow(length + HEADER_BYTES)) return;
@@ -251,8 +259,8 @@ export class ReplyWriter {
       this.header(DOLLAR, length);
       pos = this.pos;
     }
-    // Copy eight bytes at a time; the last eight overlap those before them. The excess of a shorter string is
-    // overwritten by the line end, or lies beyond `pos`.
+    // Copy eight bytes at a time; the final word may overlap the previous word. For a string under eight bytes, the
+    // excess bytes are overwritten by the CR LF or lie beyond `pos`.
     const last = Math.max(length - 8, 0);
     for (let i = 0; i < last; i += 8) to.setBigInt64(pos + i, view.getBigInt64(start + i, true), true);
     to.setBigInt64(pos + last, view.getBigInt64(start + last, true), true);
@@ -260,7 +268,7 @@ export class ReplyWriter {
     this.pos = pos + length + 2;
   }
 
-  /** Writes a text as a bulk string, one byte per character (latin1). */
+  /** Writes a string as a bulk string, one byte per character (latin1). */
   bulkText(text: string): void {
     const length = text.length;
     if (!this.reserve(length + HEADER_BYTES)) return;
@@ -269,17 +277,18 @@ export class ReplyWriter {
     this.endLine(this.pos);
   }
 
-  /** Writes an array of texts. */
+  /** Writes an array of bulk strings (latin1). */
   bulkTexts(texts: readonly string[]): void {
     this.array(texts.length);
     for (const text of texts) this.bulkText(text);
   }
 
-  /** Writes a whole number, |n| < 2^53, as a bulk string. */
+  /** Writes an integer, |n| < 2^53, as a bulk string. */
   bulkNumber(n: number): void {
     if (!this.reserve(2 * HEADER_BYTES)) return;
     const { view, pos } = this;
-    // The digits are written first, because the header has their count. Up to nine characters, the header has 4 bytes.
+    // Write the digits first, because the header contains their count. The header takes 4 bytes for up to nine
+    // characters, and otherwise 5.
     const start = n > -1e8 && n < 1e9 ? pos + 4 : pos + 5;
     const end = writeInteger(this.buf, start, n);
     view.setInt8(start - 1, LF);
@@ -302,13 +311,13 @@ export class ReplyWriter {
     this.endLine(this.pos);
   }
 
-  /** Copies bytes that already are one or more replies. */
+  /** Appends bytes that are already RESP-encoded, such as one or more complete replies. */
   raw(bytes: Buffer, start: number, end: number): void {
     if (!this.reserve(end - start)) return;
     this.pos += bytes.copy(this.buf, this.pos, start, end);
   }
 
-  // ---- aggregates: the header; their elements follow
+  // ---- aggregates: these methods write only the header; the caller then writes the elements
 
   array(count: number): void {
     this.aggregate(STAR, count);
@@ -329,12 +338,14 @@ export class ReplyWriter {
     this.aggregate(this.resp === 2 ? STAR : TILDE, count);
   }
 
-  /** Begins a push, which replies to no command. In RESP2 it is an array. */
+  /** Begins a push message, which is out of band and not the reply to a command. In RESP2 it is an array. */
   push(count: number): void {
     this.aggregate(this.resp === 2 ? STAR : GREATER, count);
   }
 
-  /** Begins pairs that annotate the next reply. Only RESP3 has them: callers must leave them out for RESP2. */
+  /**
+   * Begins a RESP3 attribute: key-value pairs that annotate the next reply. Throws in RESP2, which has no attributes.
+   */
   attribute(pairs: number): void {
     if (this.resp === 2) throw new Error('RESP2 has no attributes');
     this.aggregate(BAR, pairs);
@@ -391,12 +402,12 @@ export class ReplyWriter {
 
   // ---- the buffer
 
-  /** Returns the start of the next reply: for `rewind`, or as the start of a range of `buf`. */
+  /** Returns the current write position, for a later `rewind` or as the start of a range of `buf`. */
   mark(): number {
     return this.pos;
   }
 
-  /** Drops the bytes written since `mark`, except those that were taken over. */
+  /** Discards the bytes written since `mark`, except those that `takeOver` has given away. */
   rewind(mark: number): void {
     if (mark <= this.cutAt) {
       this.cutAt = NOT_CUT;
@@ -410,7 +421,10 @@ export class ReplyWriter {
     if (this.limit > KEPT_BYTES) this.replace(FIRST_BYTES);
   }
 
-  /** Hands over all bytes below `pos`. Returns their buffer; the writer does not change them again. */
+  /**
+   * Transfers ownership of all bytes below `pos` to the caller, and returns the buffer that contains them. The writer
+   * never overwrites them.
+   */
   takeOver(): Buffer {
     const given = this.buf;
     if (this.limit - this.pos >= WORTH_KEEPING_BYTES && this.limit <= KEPT_BYTES) this.floor = this.pos;
@@ -418,20 +432,25 @@ export class ReplyWriter {
     return given;
   }
 
-  /** True if bytes were dropped. It stays true until a `rewind` to a position before them. */
+  /**
+   * True if output has been dropped. It stays true until a `rewind` to a position at or before the first dropped byte.
+   */
   get isCut(): boolean {
     return this.cutAt !== NOT_CUT;
   }
 
   /**
-   * Returns a copy of the bytes from `start` on, to be sent later. Returns null if the output is cut, or if the system
-   * has no memory for the copy and for the buffer that it will be sent from.
+   * Returns a copy of the bytes from `start` on, to be sent later. Returns null if the output is truncated, or if there
+   * is not enough memory for both the copy and the buffer from which it will be sent.
    */
   copyFrom(start: number): Buffer | null {
     return this.isCut || !hasRoomForBuffers(2 * (this.pos - start)) ? null : copyOf(this.buf, start, this.pos);
   }
 
-  /** Works like `raw` for the reply of a command that has run. Without memory it cuts the output. */
+  /**
+   * Like `raw`, for the reply of a command that has already been executed. If there is not enough memory, it truncates
+   * the output instead of throwing.
+   */
   rawOrCut(bytes: Buffer, start = 0, end = bytes.length): void {
     const length = end - start;
     if (this.pos + length <= this.limit || this.tryGrow(length)) this.raw(bytes, start, end);
@@ -442,11 +461,12 @@ export class ReplyWriter {
     return isGranted(() => this.grow(bytes));
   }
 
-  /** Cuts the output, as if `bytes` more (at least 1) had not fitted. */
+  /** Marks the output as truncated and advances `pos`, as if a write of `bytes` (at least 1) had not fitted. */
   cut(bytes: number): void {
     if (this.cutAt === NOT_CUT) {
       this.cutAt = this.pos;
-      // A byte of an earlier reply must not make this one look like an error.
+      // Clear the byte at this position, so that a stale '-' from an earlier reply does not make this reply look like
+      // an error.
       if (this.pos < this.limit) this.buf[this.pos] = 0;
       this.limit = 0;
     }
@@ -454,8 +474,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Runs `write` in the middle of another client's reply, and returns a copy of what it has written, or null if that
-   * exceeds `maxBytes`. Afterwards the writer is as it was.
+   * Runs `write` while another client's reply is in progress, and returns a copy of its output, or null if the output
+   * exceeds `maxBytes`. Restores the writer's previous state afterwards.
    */
   writeAside(maxBytes: number, write: () => void): Buffer | null {
     const { pos, resp, max, isCut } = this;
@@ -472,8 +492,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Ensures space for `bytes` more. Returns false if the output is cut instead. Callers that write to `buf` themselves
-   * need it, too.
+   * Ensures capacity for `bytes` more. Returns false if the output is truncated instead. Callers that write to `buf`
+   * directly must call it first.
    */
   reserve(bytes: number): boolean {
     return this.pos + bytes <= this.limit || this.grow(bytes);
@@ -510,7 +530,7 @@ export class ReplyWriter {
     this.pos = 0;
   }
 
-  // ---- parts of replies; the caller has ensured the space
+  // ---- encoding helpers; the caller must have reserved the space
 
   private shortBulk(bytes: Buffer, start: number, length: number): void {
     const buf = this.buf;
@@ -574,8 +594,8 @@ export class ReplyWriter {
   }
 
   /**
-   * Writes one line. CR and LF in the text would break the protocol: at its end they are dropped, elsewhere they become
-   * blanks.
+   * Writes a single-line reply. CR and LF in `text` would break the protocol, so they are dropped at its end and
+   * replaced by spaces elsewhere.
    */
   private line(type: number, text: string): void {
     let length = text.length;
@@ -607,7 +627,7 @@ export function bulkBytes(length: number): number {
   return 5 + integerBytes(length) + length;
 }
 
-/** Replaces CR and LF by a blank. */
+/** Maps CR and LF to a space, and returns any other byte unchanged. */
 function lineByte(byte: number): number {
   return byte === CR || byte === LF ? SPACE : byte;
 }

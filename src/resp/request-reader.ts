@@ -1,18 +1,18 @@
 /**
- * Parses commands from the bytes of a connection: RESP multibulk frames and inline commands. They may arrive in pieces
+ * Parses commands from a connection's input: RESP multibulk frames and inline commands. The input may arrive in chunks
  * of any size.
  *
- * `read` itself parses a whole, regular frame in the buffer. It is the hottest loop of the server and writes ranges
- * directly into the thread's Args. All other input (incomplete, unusual or wrong frames, and inline commands) goes to
- * `resume`, which keeps its state here:
+ * `read` contains the fast path, for a complete, canonical frame. It is the server's hottest loop, and writes the
+ * argument ranges directly into the thread's Args. All other input (incomplete, unusual or malformed frames, and inline
+ * commands) goes to the slow path, `resume`, which keeps its state in this object:
  *
  *   frame   *3\r\n$3\r\nSET\r\n$5\r\nhel|          | = end of the bytes so far
  *           ^0                     ^done  ^scanned  offsets from the frame's first byte
  *
- * Invariant 1: between two reads the state consists of offsets only. So the caller may move the frame to another
- *              buffer, and passes the position of its first byte again.
- * Invariant 2: no byte is scanned twice, even if a frame arrives in many small pieces.
- * Invariant 3: the result does not depend on where the input was cut.
+ * Invariant 1: between two reads, the state consists only of relative offsets. So the caller may move the frame to
+ * another buffer, and pass the new position of its first byte.
+ * Invariant 2: no byte is scanned twice, even if a frame arrives in many small chunks.
+ * Invariant 3: the result does not depend on the chunk boundaries.
  */
 
 import { newArray } from '../../native-free-shm/system-room.ts';
@@ -20,19 +20,21 @@ import type { Args } from './args.ts';
 import { splitInline } from './inline-request.ts';
 import { parseLong } from './numbers.ts';
 
-/** The frame is not complete; call again with the same first byte and more bytes. */
+/** Result of `read`: the frame is incomplete. Call again, starting at the same frame, when more bytes have arrived. */
 export const NEED_MORE = -1;
-/** The connection must be closed; `error` says why. */
+/** Result of `read`: the input is malformed and the connection must be closed. `error` contains the message. */
 export const PROTOCOL_ERROR = -2;
 
-/** The limit for a line: an inline command, the count of arguments, or the length of an argument. */
+/** The maximum length of a line: an inline command, the argument count or an argument's length. */
 const MAX_LINE_BYTES = 64 * 1024;
 const MAX_ARGUMENTS = 0x7fffffff;
 const MAX_UNAUTHENTICATED_ARGUMENTS = 10;
 const MAX_UNAUTHENTICATED_BULK_BYTES = 16384;
-/** No limit is lower, so shorter arguments are not checked. */
+/** Lower bound of all limits on an argument's length, so the fast path need not check arguments up to this length. */
 const MIN_BULK_LIMIT = 1000;
-/** Offsets are int32. The query buffer limit (1 GiB) disconnects a client long before. */
+/**
+ * The maximum frame size, because offsets are int32. The query buffer limit (1 GiB) disconnects a client long before.
+ */
 const MAX_FRAME_BYTES = 0x7fffffff - 64;
 const DEFAULT_MAX_BULK_BYTES = 512 * 1024 * 1024;
 
@@ -56,27 +58,33 @@ const KEPT_RANGES = 128;
 export class RequestReader {
   /** The setting proto-max-bulk-len, at least MIN_BULK_LIMIT. */
   maxBulkBytes = DEFAULT_MAX_BULK_BYTES;
-  /** False until the client has authenticated; the lower limits of Redis apply then. */
+  /**
+   * False until the client has authenticated. While it is false, Redis's stricter limits on argument count and length
+   * apply.
+   */
   authenticated = true;
   /** A command is rejected when more arguments than this have arrived. At least FAST_ARGUMENTS. */
   readonly maxArguments: number;
   /** The text of the error after PROTOCOL_ERROR, without its code. */
   error = '';
   /**
-   * The min size of the whole frame after NEED_MORE, so that the caller can allocate a large enough buffer at once.
-   * Otherwise it is 0.
+   * After NEED_MORE, the minimum size of the whole frame, so that the caller can allocate a sufficient buffer in one
+   * step. Otherwise 0.
    */
   needBytes = 0;
 
   // The state of an incomplete frame follows. Offsets count from its first byte.
   private kind = KIND_NONE;
-  /** The start of the part that is not parsed yet: a line, or the bytes of an argument. */
+  /** The offset of the first unparsed byte: the start of a line or of an argument's payload. */
   private done = 0;
-  /** The line that starts at `done` has no end before this offset. */
+  /** The offset up to which the line at `done` has been searched for its end. */
   private scanned = 0;
-  /** True if the line has a NUL. Redis searches for its end with strchr, which stops there, so the line never ends. */
+  /**
+   * True if the current line contains a NUL byte. Redis searches for the line end with strchr, which stops at a NUL, so
+   * such a line is treated as never ending.
+   */
   private hidden = false;
-  /** The number of announced arguments, or -1 if it is not known yet. */
+  /** The argument count from the `*count` line, or -1 if that line has not been read yet. */
   private announced = -1;
   private parsed = 0;
   /** The length of the argument that starts at `done`, or -1 if its length line has not been read. */
@@ -121,7 +129,7 @@ export class RequestReader {
       let q = p + 2;
       let byte = buf[q];
       if (byte !== CR) {
-        // Numbers do not begin with a zero.
+        // A length with a leading zero is invalid; let the slow path report it.
         if (length === 0) return this.cut(buf, pos, end, args, count, i, p);
         do {
           const digit = byte - 48;
@@ -153,7 +161,7 @@ export class RequestReader {
     return p;
   }
 
-  /** Drops the state of an incomplete or wrong frame. The next read() begins at its first byte. */
+  /** Discards the state of an incomplete or malformed frame. The next read() parses from the start of a frame. */
   forget(): void {
     this.kind = KIND_NONE;
     this.needBytes = 0;
@@ -175,8 +183,8 @@ export class RequestReader {
   }
 
   /**
-   * Switches to the slow path, which keeps the results of the fast path. That has stopped before argument `parsed`, at
-   * p.
+   * Continues a multibulk frame on the slow path, keeping the `parsed` arguments that the fast path has already read.
+   * `p` is the position of the next argument.
    */
   private cut(buf: Buffer, pos: number, end: number, args: Args, count: number, parsed: number, p: number): number {
     this.kind = KIND_MULTIBULK;
@@ -276,7 +284,10 @@ export class RequestReader {
     return 0;
   }
 
-  /** Returns the position of the CR of a line after its LF has arrived, too; otherwise NEED_MORE or PROTOCOL_ERROR. */
+  /**
+   * Returns the position of the CR that ends the current line, once the following byte (the LF) has also arrived.
+   * Otherwise returns NEED_MORE or PROTOCOL_ERROR.
+   */
   private wholeLine(buf: Buffer, pos: number, end: number, tooBig: string): number {
     const found = this.lineEnd(buf, pos, end, CR);
     if (found < 0) return this.noLine(pos, end, tooBig);
