@@ -1,26 +1,32 @@
-/** The sockets on which the server listens, as its settings name them. */
+/** Derives the server's listening sockets from its settings. */
 import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from './settings-store.ts';
 import type { SettingName } from './settings-table.ts';
 
-/** Says what is spoken on a port: 'tcp' and 'tls' stand for Redis's protocol, and features add others. */
+/** The protocol served on a port. 'tcp' and 'tls' denote RESP; features add other protocols. */
 export type PortKind = string;
 
 /** A TCP port of the server. It is open unless its setting is 0. */
 export interface Port {
   readonly name: PortKind;
-  /** Its number among the listeners in INFO. Redis uses 0 to 2. */
+  /** The listener's index in INFO (`listener<number>`). Redis uses 0 to 2. */
   readonly number: number;
   readonly setting: SettingName;
   readonly bindSetting: SettingName;
-  /** Returns the setting that says whether its clients need a certificate, or null if the port has no TLS. */
+  /**
+   * Returns the name of the setting that controls client certificate authentication, or null if the port does not use
+   * TLS.
+   */
   authSetting(settings: Pick<SettingsStore, 'flag'>): SettingName | null;
 }
 
 export interface FeaturePort extends Port {
-  /** Answers and closes a paused connection that is not served. `reply` is the error that a Redis client would get. */
+  /**
+   * Rejects a connection that will not be served: sends an error response on the paused socket and closes it. `reply`
+   * is the error that a Redis client would receive.
+   */
   refuse(socket: Socket, reply: string): void;
-  /** Returns its line in the log of a start. `addresses` is empty if the port is not open. */
+  /** Returns the startup log line for this port. `addresses` is empty if the port is not open. */
   startLine(addresses: readonly AddressInfo[]): string;
 }
 
@@ -30,7 +36,7 @@ const REDIS_PORTS: readonly Port[] = [
 ];
 
 const featurePorts: FeaturePort[] = [];
-/** It is empty in a thread that has not loaded the list of features. */
+/** The ports registered by features. Empty in a thread that has not loaded the feature list. */
 export const FEATURE_PORTS: readonly FeaturePort[] = featurePorts;
 
 /** Registers the port of a feature for this thread. It opens no socket. */
@@ -51,7 +57,7 @@ export interface ListenerInfo {
   port: number;
 }
 
-/** Returns the listeners that are turned on, that is, those with a port or a socket path, ordered by their numbers. */
+/** Returns the enabled listeners (a nonzero port or a socket path is configured), ordered by listener number. */
 export function listenersOf(settings: SettingsStore): ListenerInfo[] {
   const path = settings.text('unixsocket');
   const open = openPorts(settings).map(({ number, name, setting, bindSetting }) => ({
@@ -78,7 +84,7 @@ export function servesTls(settings: SettingsStore): boolean {
   return authSettings(settings).length > 0;
 }
 
-/** Returns the port that INFO and the log name. */
+/** Returns the port reported by INFO and the log: `port`, or `tls-port` if `port` is 0. */
 export function mainPort(settings: SettingsStore): number {
   return settings.number('port') || settings.number('tls-port');
 }

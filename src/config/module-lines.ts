@@ -1,17 +1,18 @@
 /**
- * The lines about modules in a configuration of Redis 8 or Redis Stack. Skein loads no module, but these lines must not
- * stop its start: the log says what has no effect. Any other module still does, because it may guard the data.
+ * Handles the module directives in a Redis 8 or Redis Stack configuration. Skein loads no modules, but directives for
+ * known modules must not prevent startup; those without effect are logged. An unknown module does prevent startup,
+ * because it might be there to protect the data.
  */
 import type { Setting } from './setting.ts';
 import { SETTINGS, type SettingName } from './settings-table.ts';
 
-/** How a configuration names a module. */
+/** Patterns that recognize the configuration directives of one module. */
 export interface ModuleLines {
-  /** It fits the name of the module's file, in lower case and without its directory. */
+  /** Matches the module's file name, in lower case and without the directory. */
   readonly file?: RegExp;
-  /** It fits the names of the module's settings, in lower case. Skein may have some of them. */
+  /** Matches the lower-case names of the module's settings. Skein may implement some of these settings. */
   readonly settings?: RegExp;
-  /** What Skein does not have of it. */
+  /** The module's functionality that Skein does not support, for the log message. */
   readonly lacks?: string;
 }
 
@@ -27,13 +28,13 @@ export function addModuleLines(lines: ModuleLines): void {
 }
 
 interface ModuleLine {
-  /** The settings that the arguments stand for. */
+  /** The settings equivalent to the `loadmodule` arguments. */
   readonly settings: [name: SettingName, value: string][];
   /** The parts of the line that have no effect, as texts for the log. */
   readonly ignored: string[];
 }
 
-/** Parses the words after `loadmodule`. Returns null if the module is not known. */
+/** Parses the arguments of a `loadmodule` directive. Returns null if the module is unknown. */
 export function parseModuleLine([path, ...args]: readonly string[]): ModuleLine | null {
   const fileName = path.split(/[\\/]/).at(-1)!;
   const module = modules.find(({ file }) => file?.test(fileName.toLowerCase()));
@@ -56,7 +57,7 @@ export function moduleArgumentValue({ moduleArgument, codec, defaultValue }: Set
   return value === '-1' && moduleArgument?.startsWith('MAX') ? codec.format(defaultValue) : value;
 }
 
-/** Returns true if this is named like a setting of a known module; case does not matter. */
+/** Returns true if `name` matches the setting name pattern of a known module (case-insensitive). */
 export function isModuleSetting(name: string): boolean {
   return modules.some(({ settings }) => settings?.test(name.toLowerCase()));
 }

@@ -1,9 +1,9 @@
-/** Finds what a mistyped word was meant to be. */
+/** Suggests corrections for mistyped words. */
 
-/** Returns the most similar one of `words`, or null if none is similar. */
+/** Returns the element of `words` with the smallest edit distance to `typed`, or null if none is close enough. */
 export function nearestWord(typed: string, words: Iterable<string>): string | null {
   let nearest: string | null = null;
-  // A third of the letters may be wrong.
+  // Accept an edit distance of up to a third of the length.
   let min = Math.floor(typed.length / 3) + 1;
   for (const word of words) {
     const changes = editDistance(typed, word);
@@ -14,7 +14,10 @@ export function nearestWord(typed: string, words: Iterable<string>): string | nu
   return nearest;
 }
 
-/** Returns how many letters must be added, removed, replaced, or swapped with the next one. */
+/**
+ * Returns the Damerau-Levenshtein distance (optimal string alignment): the number of insertions, deletions,
+ * substitutions and adjacent transpositions.
+ */
 function editDistance(a: string, b: string): number {
   let beforeLast: number[] = [];
   let last = Array.from({ length: b.length + 1 }, (_, i) => i);

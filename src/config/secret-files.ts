@@ -1,6 +1,6 @@
 /**
- * Passwords that come from files (`fileOf`), as containers and systemd hand them over. So they stand in no command line
- * and no configuration.
+ * Reads passwords from files (`SettingOptions.fileOf`), which is how containers and systemd provide secrets. This keeps
+ * passwords out of the command line and the configuration file.
  */
 import { resolve } from 'node:path';
 import type { SettingValue } from './settings-codec.ts';
@@ -8,9 +8,9 @@ import { SETTINGS, type SettingName } from './settings-table.ts';
 import { fileText, fromByteString } from './settings-words.ts';
 
 /**
- * Sets each password in `values` whose file is named there. A relative path starts at `dir`. `readFile` throws like
- * fs.readFileSync. Returns an error for each file that cannot be used. The start must end then, because the server
- * would be open to everybody.
+ * For each password file configured in `values`, reads the file and stores the password in `values`. Relative paths are
+ * resolved against `dir`. `readFile` throws like fs.readFileSync. Returns an error message for each unusable file. The
+ * caller must then abort startup, because the server would otherwise run without a password.
  */
 export function readSecretFiles(
   values: Map<SettingName, SettingValue>,

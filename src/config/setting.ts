@@ -1,6 +1,6 @@
 /**
- * What a setting is, and the functions with which the tables of the core and of features define them. README.md shows
- * how to add one.
+ * The `Setting` type and the functions with which the core and the features define their settings. README.md explains
+ * how to add a setting.
  */
 import type { Codec, ParseContext, SettingValue } from './settings-codec.ts';
 import { EnumCodec, IntegerCodec, Refusal, TextCodec, YesNoCodec } from './settings-codec.ts';
@@ -10,49 +10,50 @@ export interface SettingOptions {
   readonly alias?: string;
   /** The name of this setting among the arguments of `loadmodule`, in upper case. */
   readonly moduleArgument?: string;
-  /** Default of a server without a configuration file, if it differs. */
+  /** The default when the server starts without a configuration file, if it differs from the normal default. */
   readonly defaultWithoutFile?: string;
   /**
-   * True if something reads it. All other settings are accepted and shown only, and the log names those that differ
-   * from the default.
+   * True if some code reads the setting. Other settings are only accepted and displayed, and the log lists those that
+   * differ from their default.
    */
   readonly implemented?: boolean;
-  /** CONFIG SET refuses it ("immutable"). */
+  /** The setting can only be set at startup. CONFIG SET fails with "can't set immutable config". */
   readonly atStart?: boolean;
   /** CONFIG SET needs `enable-protected-configs`. */
   readonly isProtected?: boolean;
-  /** Only its full name finds it in CONFIG GET, no pattern. */
+  /** CONFIG GET returns the setting only for its exact name, not for a pattern. */
   readonly isHidden?: boolean;
   /** Logs never show the value. */
   readonly isSecret?: boolean;
   /**
-   * The name of a secret setting. The start reads its value from the file that this one names, and CONFIG REWRITE then
-   * leaves it out.
+   * The name of a secret setting whose value is read at startup from the file that this setting specifies. CONFIG
+   * REWRITE then omits the secret setting.
    */
   readonly fileOf?: string;
-  /** The value names a file or directory: CONFIG SET reads it again, even if the name stays the same. */
+  /** The value is the path of a file or directory. CONFIG SET reloads it even if the path is unchanged. */
   readonly namesFile?: boolean;
-  /** CONFIG SET answers when the sockets on which the server listens follow the new value. */
+  /** CONFIG SET replies only after the listening sockets have been updated to the new value. */
   readonly opensSockets?: boolean;
-  /** Its effect only checks the new value and needs no latch, so EXEC can reply with the error. */
+  /** Applying the setting only validates the new value and needs no latch, so the error can be returned within EXEC. */
   readonly isOnlyChecked?: boolean;
-  /** The name of a yes/no setting, which the start sets to yes if this one differs from its default. */
+  /** The name of a yes/no setting that is set to yes at startup if this setting differs from its default. */
   readonly turnsOn?: string;
-  /** With yes, clients choose their worker, so all workers run whatever the load is. */
+  /** If this setting is yes, clients choose their worker, so all workers run regardless of load. */
   readonly needsAllWorkers?: boolean;
-  /** CONFIG SET refuses it while data is loaded. */
+  /** CONFIG SET fails with a LOADING error while the dataset is being loaded. */
   readonly notWhileLoading?: boolean;
   /**
-   * The setting in front of which CONFIG GET and CONFIG REWRITE list it. Otherwise they follow the order of the tables.
+   * The setting before which CONFIG GET and CONFIG REWRITE list this setting. By default they use the order of the
+   * tables.
    */
   readonly listedBefore?: string;
-  /** CONFIG GET and SET do not know it. */
+  /** The setting is not available through CONFIG GET or CONFIG SET. */
   readonly fileOnly?: boolean;
-  /** CONFIG REWRITE keeps its lines as they are. */
+  /** CONFIG REWRITE leaves the existing lines of this setting unchanged. */
   readonly keepsLines?: boolean;
   /**
-   * The feature that it needs, if this version lacks it and the setting changes replies or protects users.
-   * Any value but the default stops the start, and CONFIG SET refuses it.
+   * The unimplemented feature that this setting requires. Specified for settings that change replies or that users rely
+   * on for safety: any value other than the default then aborts startup, and CONFIG SET rejects it.
    */
   readonly missingFeature?: string;
 }
@@ -67,7 +68,9 @@ export interface Setting<N extends string = string> extends Omit<SettingOptions,
   readonly text: string;
 }
 
-/** The names of a list of settings as members, which a feature merges into FeatureSettings (settings-table.ts). */
+/**
+ * An object type with one key per setting name in `List`. A feature merges it into FeatureSettings (settings-table.ts).
+ */
 export type NamesOf<List extends readonly Setting[]> = Record<List[number]['name'], true>;
 
 const NO_CONTEXT: ParseContext = {
@@ -88,7 +91,7 @@ export function parseAlone({ codec, defaultValue }: Pick<Setting, 'codec' | 'def
   return codec.parse(valueWords(codec, value), { ...NO_CONTEXT, previous: defaultValue });
 }
 
-/** Defines a setting with its own codec. `defaultText` is the default as a configuration file would have it. */
+/** Defines a setting with a custom codec. `defaultText` is the default value in configuration file syntax. */
 export function custom<const N extends string>(
   name: N,
   codec: Codec,
@@ -107,7 +110,10 @@ export function custom<const N extends string>(
   return { ...options, name, codec, defaultValue, defaultWithoutFile, text };
 }
 
-/** Returns why a valid value is refused if it needs a missing feature, or null if it is accepted. */
+/**
+ * Returns the reason to reject `value` if it requires an unimplemented feature (`missingFeature`), or null if it is
+ * accepted.
+ */
 export function missingFeatureOf({ missingFeature, defaultValue }: Setting, value: SettingValue): string | null {
   return missingFeature === undefined || value === defaultValue ? null : `this version has no ${missingFeature}`;
 }
@@ -124,7 +130,7 @@ export function yesNo<const N extends string>(
   return custom(name, YES_NO, defaultText, text, options);
 }
 
-/** Defines a setting that is one of `words`. `synonyms` maps a word to the one that is shown instead. */
+/** Defines an enum setting whose value is one of `words`. `synonyms` maps an accepted word to its canonical form. */
 export function choice<const N extends string>(
   name: N,
   words: readonly string[],
@@ -137,7 +143,7 @@ export function choice<const N extends string>(
 
 export const INT_MIN = -(2 ** 31);
 export const INT_MAX = 2 ** 31 - 1;
-/** Limits of 64-bit settings. Error texts name them. */
+/** Upper bounds of 64-bit settings. They are bigints because error messages print them exactly. */
 export const LONG_MAX = 2n ** 63n - 1n;
 export const ULONG_MAX = 2n ** 64n - 1n;
 
@@ -173,13 +179,18 @@ export function size<const N extends string>(
 }
 
 interface TextOptions extends SettingOptions {
-  /** If set, the empty text is an ordinary value. Otherwise it means "not set", and CONFIG REWRITE drops the line. */
+  /**
+   * If set, the empty string is an ordinary value. Otherwise it means "not set", and CONFIG REWRITE removes the line.
+   */
   mayBeEmpty?: boolean;
-  /** Returns why the value is refused, or null. */
+  /** Returns the reason why the value is invalid, or null if it is valid. */
   check?: (value: string) => string | null;
 }
 
-/** Defines a setting whose value is a byte string. It must not be empty, unless `options.mayBeEmpty` is set. */
+/**
+ * Defines a setting whose value is a byte string. The empty string means "not set", unless `options.mayBeEmpty` is
+ * true.
+ */
 export function text<const N extends string>(name: N, defaultText: string, about: string, options?: TextOptions) {
   return custom(name, new TextCodec(options?.mayBeEmpty !== true, options?.check), defaultText, about, options);
 }

@@ -39,7 +39,7 @@ export class SavePointsCodec extends WordsCodec {
   }
 }
 
-/** Classes of clients, in the order of the numbers in the store. */
+/** The client classes, in the order in which their limits are written to the settings store. */
 const OUTPUT_CLASSES = ['normal', 'slave', 'pubsub'];
 const OUTPUT_SYNONYMS: Record<string, string> = { replica: 'slave' };
 /** Numbers for each class: hard limit in bytes, soft limit in bytes, soft limit in seconds. */
@@ -107,18 +107,25 @@ export class OomScoresCodec extends WordsCodec {
 }
 
 /**
- * Letters of notify-keyspace-events in their display order. No event has `d` (modules) or `a` (arrays), because no such
- * key can exist.
+ * The flags of notify-keyspace-events in display order. `d` (modules) and `a` (arrays) are accepted but never produce
+ * an event, because keys of those types cannot exist.
  */
 const EVENT_LETTERS = 'g$lshzxetdanocKEm';
-/** What `A` stands for. It also includes `a`, but the letters of Redis 7 are enough to be shown as `A`. */
+/**
+ * The flags that `A` expands to. `A` also includes `a`, but a value is already displayed as `A` if it contains all of
+ * these Redis 7 flags.
+ */
 const ALL_EVENTS = EVENT_LETTERS.slice(0, 10);
 /**
- * The channels of Redis 8.8 for the fields of hashes. Their subscribers would wait in vain, so the letters are refused.
+ * Redis 8.8's flags for subkey (hash field) notifications. Skein rejects them, because subscribers would never receive
+ * an event.
  */
 const SUBKEY_LETTERS = 'STIV';
 
-/** The codec of notify-keyspace-events. The value has each letter once, in a fixed order, with `A` where it fits. */
+/**
+ * The codec of notify-keyspace-events. The normalized value contains each flag once, in a fixed order, abbreviated to
+ * `A` where possible.
+ */
 export class EventClassesCodec extends WordsCodec {
   override readonly manyWords = false;
   readonly accepts = 'letters out of Ag$lshzxeKEtmdnoca, or ""';
@@ -140,7 +147,10 @@ export class EventClassesCodec extends WordsCodec {
   }
 }
 
-/** The codec of `bind` and its like. The value has spaces between the addresses, which are not checked here. */
+/**
+ * The codec of `bind` and similar settings. The value is a space-separated list of addresses, which are not validated
+ * here.
+ */
 export class AddressesCodec extends WordsCodec {
   readonly accepts = 'up to 16 addresses (* = all IPv4, ::* = all IPv6), or ""';
   parse(words: string[]): string | Refusal {

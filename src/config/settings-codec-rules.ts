@@ -1,6 +1,6 @@
 /**
- * Codecs for rules about some keys: durability-rule, memory-rule and history-rule. A rule begins with a key pattern, or
- * `db:<number>`.
+ * Codecs for the settings that apply to a subset of keys: durability-rule, memory-rule and history-rule. Each rule
+ * begins with a key pattern or `db:<number>`.
  */
 import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.ts';
 import { Refusal, WordsCodec } from './settings-codec.ts';
@@ -24,14 +24,14 @@ export const EVICTION_POLICIES = [
   'allkeys-random',
   'noeviction',
 ];
-/** The policy of a memory rule that names none. */
+/** The placeholder stored for a memory rule without a policy: the rule follows the maxmemory-policy setting. */
 const GENERAL_POLICY = 'maxmemory-policy';
 
 /** Parses an ordered list of rules, each with the same number of words. Repeated lines in a file add rules. */
 abstract class RulesCodec extends WordsCodec {
   protected abstract readonly wordsPerRule: number;
 
-  /** Returns the rule that begins with word `at` of a setting, or why it is wrong. */
+  /** Parses the rule that starts at `words[at]`. Returns its normalized words, or a Refusal if it is invalid. */
   protected abstract ruleAt(words: string[], at: number): string[] | Refusal;
 
   /** Returns how many of the words belong to the rule that begins with word `at`. */
@@ -63,7 +63,7 @@ abstract class RulesCodec extends WordsCodec {
   }
 }
 
-/** Parses rules that have a key pattern and a sync policy of the journal. */
+/** Parses rules that consist of a key pattern and an AOF fsync policy. */
 export class DurabilityRulesCodec extends RulesCodec {
   readonly accepts = `pairs of a pattern or db:<number> and ${DURABILITIES.join(' | ')}, or ""`;
   protected readonly wordsPerRule = 2;
@@ -79,7 +79,10 @@ export class DurabilityRulesCodec extends RulesCodec {
   }
 }
 
-/** Parses rules that have a key pattern, a size and perhaps an eviction policy. The stored text always has a policy. */
+/**
+ * Parses rules that consist of a key pattern, a size and an optional eviction policy. The normalized value always
+ * includes a policy.
+ */
 export class MemoryRulesCodec extends RulesCodec {
   readonly accepts =
     'a pattern or db:<number>, then a size, then a policy of maxmemory-policy if it differs; once or several times, or ""';
@@ -104,7 +107,7 @@ export class MemoryRulesCodec extends RulesCodec {
 }
 
 const UNIT_MS: Record<string, number> = { ms: 1, '': 1000, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-/** The extra bytes of a history rule that is in force, for the time since which it holds. */
+/** Additional bytes that each active history rule needs, to store the time at which it took effect. */
 const START_TIME_BYTES = 16;
 
 /** Returns the milliseconds of a text such as `90s` or `2h`, or null if it is not a positive duration. */

@@ -3,7 +3,7 @@ import type { ParseContext, RewriteLine, SettingValue } from './settings-codec.t
 import { Refusal, WordsCodec } from './settings-codec.ts';
 import { joinWords, quoteWord, splitWords } from './settings-words.ts';
 
-/** Joins the words unchecked. After the start, they are those of a value that was parsed already. */
+/** Joins the words without validation. After startup, the codecs only receive values that have already been parsed. */
 function alreadyParsed(words: string[]): string {
   return words.join(' ');
 }

@@ -6,7 +6,7 @@ import { memoryText, parseLooseInteger, parseMemory, parseStrictInteger, quoteWo
 
 export type SettingValue = number | string;
 
-/** Why a value is refused; in Redis's words if Redis refuses it too. */
+/** The reason why a value is rejected. Uses Redis's wording if Redis also rejects the value. */
 export class Refusal {
   readonly reason: string;
   constructor(reason: string) {
@@ -19,9 +19,12 @@ export interface ParseContext {
    * The old value. Settings with several parts (client-output-buffer-limit) keep the parts that a line does not name.
    */
   previous: SettingValue;
-  /** True while the file and the options of the start are read. Then repeated lines add to a list. */
+  /**
+   * True while the configuration file and command-line options are parsed at startup. Repeated lines then append to a
+   * list.
+   */
   starting: boolean;
-  /** True for the first line of this setting at this start, which replaces the default. */
+  /** True for the first occurrence of this setting during startup, which replaces the default. */
   first: boolean;
   /** Returns the absolute path of a directory that is given relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
@@ -46,7 +49,10 @@ export interface Codec {
   format(value: SettingValue): string;
   /** Returns the lines for a file, without the name. The list is empty if the file needs no line. */
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[];
-  /** Writes the numbers of a text into the store, for hot code. */
+  /**
+   * Writes the numeric components of a string value to `into`, starting at index `at`, so that hot paths need not parse
+   * the string.
+   */
   writeNumbers(value: SettingValue, into: Float64Array, at: number): void;
 }
 
@@ -79,8 +85,8 @@ export class YesNoCodec extends NumberCodec {
 }
 
 /**
- * Parses `yes` and `no`, and takes a list of `parts` for `yes`: Redis can turn these on one by one, and Skein only
- * together.
+ * Parses `yes` and `no`, and treats any list of `parts` as `yes`. Redis can enable these parts individually; Skein
+ * enables all or none.
  */
 export class YesNoOrPartsCodec extends YesNoCodec {
   override readonly manyWords = true;
@@ -134,7 +140,7 @@ export class FlagsCodec extends NumberCodec {
   }
   parse(words: string[]): number | Refusal {
     let bits = 0;
-    // One quoted word can hold several.
+    // A single quoted argument may contain several flags.
     const given = words.length === 1 ? words[0].split(' ') : words;
     for (const word of given.length === 0 ? [''] : given) {
       const lowered = word.toLowerCase();
@@ -164,7 +170,7 @@ export interface IntegerRange {
   /** True if Redis compares it as an unsigned number, so that -1 is very large. */
   unsigned?: boolean;
   form?: IntegerForm;
-  /** Accepts values outside of this range, and replaces them by its nearest limit. */
+  /** Values outside this range (but within `min` and `max`) are accepted and clamped to it. */
   clamp?: [number, number];
 }
 
@@ -225,8 +231,8 @@ export class IntegerCodec extends NumberCodec {
     return [{ words: isSize ? memoryText(this.#exact(value as number)) : this.format(value), force }];
   }
   /**
-   * Converts a value to a bigint. A double cannot hold the 64-bit limits, so the next higher double stands for the
-   * limit.
+   * Converts a value to a bigint, capped at the setting's maximum. A double cannot represent the 64-bit maximums
+   * exactly, so they are stored rounded up.
    */
   #exact(value: number): bigint {
     const exact = BigInt(value);
@@ -234,7 +240,10 @@ export class IntegerCodec extends NumberCodec {
   }
 }
 
-/** The base of codecs whose value is a normalized text, made of several words by default. It writes no numbers. */
+/**
+ * The base class of codecs whose value is a normalized string, by default of several words. `writeNumbers` does nothing
+ * unless overridden.
+ */
 export abstract class WordsCodec implements Codec {
   readonly kind = 'text';
   readonly manyWords: boolean = true;
@@ -265,7 +274,7 @@ export class TextCodec extends WordsCodec {
     return errorText === null ? words[0] : new Refusal(errorText);
   }
   rewrite(value: SettingValue, defaultValue: SettingValue): RewriteLine[] {
-    // Without a line the default would come back.
+    // Omit the line only if the default is also empty; otherwise a restart would restore the default.
     if (value === '' && this.#emptyIsUnset && defaultValue === '') return [];
     return [{ words: quoteWord(value as string), force: value !== defaultValue }];
   }

@@ -1,4 +1,4 @@
-/** CONFIG GET and CONFIG SET without their replies. Names, values and errors are byte strings. */
+/** The logic of CONFIG GET and CONFIG SET, without reply encoding. Names, values and errors are byte strings. */
 
 import { isModuleSetting } from './module-lines.ts';
 import type { Setting } from './setting.ts';
@@ -17,30 +17,32 @@ export interface ConfigSetContext {
   /** Returns the real path of a directory that is given relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
   /**
-   * Applies changes that are already in the store. Returns null, or why that is impossible. `undo` is for a failure
-   * that shows later.
+   * Applies changes that are already in the store. Returns null on success, or the reason for the failure. The
+   * implementation calls `undo` if it detects a failure later, after returning.
    */
   apply(names: readonly string[], undo: () => void): string | null;
   /**
-   * Asks the acceptor, as the last step, to listen elsewhere or to change the workers. `undo` restores all old values
-   * if it cannot.
+   * Asks the acceptor, as the last step, to reopen the listening sockets or resize the worker pool. If that fails,
+   * `undo` is called to restore all old values.
    */
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
 }
 
-/** What a feature demands of the settings while it is on. */
+/** The constraints that a feature places on the settings while it is enabled. */
 export interface SettingsRules {
   /** Returns true if the feature is on. It may depend only on settings that cannot change at run time. */
   isOn(settings: Pick<SettingsStore, 'flag'>): boolean;
-  /** Settings, its own or those of others, that CONFIG SET must not change. `reason` is the end of the error reply. */
+  /**
+   * Settings (of this feature or any other) that CONFIG SET must not change. `reason` is appended to the error reply.
+   */
   readonly fixedSettings?: { readonly names: readonly string[]; readonly reason: string };
-  /** Returns why the feature cannot work with these settings, or null. The start and CONFIG SET both ask. */
+  /** Returns why the feature cannot work with these settings, or null. Called at startup and by CONFIG SET. */
   settingsConflict?(settings: SettingsStore): string | null;
 }
 
 const rules: SettingsRules[] = [];
 
-/** Makes this thread obey the rules of a feature, in each store for which it is on. */
+/** Registers a feature's constraints in this thread. They apply to every store in which the feature is enabled. */
 export function addSettingsRules(added: SettingsRules): void {
   rules.push(added);
 }
@@ -62,7 +64,7 @@ function configurable(name: string): KnownSetting | undefined {
   return setting?.fileOnly ? undefined : setting;
 }
 
-/** One pair of a CONFIG SET. */
+/** One name/value pair of a CONFIG SET command. */
 interface Wanted {
   setting: KnownSetting;
   /** The name that the client wrote, in lower case. It may be an alias. */
@@ -85,8 +87,8 @@ export type GlobMatch = (
 ) => boolean;
 
 /**
- * Returns the names and values that match any pattern, in the order of the patterns and of the table. A name without
- * wildcards stays as written.
+ * Returns the name/value pairs that match any pattern, ordered by pattern and then by table position. A name without
+ * wildcards is returned as the client spelled it.
  */
 export function configGet(store: SettingsStore, patterns: readonly string[], globMatch: GlobMatch): [string, string][] {
   const found = new Map<string, [string, string]>();
@@ -117,8 +119,8 @@ export function failed(name: string, reason: string): string {
 }
 
 /**
- * Sets all pairs or none. Returns null, or the text of the error reply. `apply` is called for each changed setting
- * after the store has all new values. If it refuses one, all old values are restored and applied again.
+ * Sets all pairs or none. Returns null, or the error message for the reply. `context.apply` is called for each changed
+ * setting after all new values are stored. If one call fails, all old values are restored and applied again.
  */
 export function configSet(
   store: SettingsStore,
@@ -157,7 +159,10 @@ export function configSet(
   return applyAll(store, before, names, context);
 }
 
-/** Returns why a valid value is refused, or null. */
+/**
+ * Returns why a syntactically valid value is rejected (an enabled feature fixes the setting, or the value needs a
+ * missing feature), or null.
+ */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
   const reason = brokenRule(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
@@ -215,22 +220,25 @@ function resizes(name: string): boolean {
   return name === 'workers' || name === 'min-workers';
 }
 
-/** Returns true if CONFIG SET of this setting may wait for an answer of the acceptor. */
+/** Returns true if CONFIG SET of this setting may wait for a response from the acceptor. */
 export function asksAcceptor(name: string): boolean {
   return resizes(name) || opensSockets(name);
 }
 
-/** Returns true if CONFIG SET of this setting answers only when the server's sockets follow the new value. */
+/** Returns true if CONFIG SET of this setting replies only after the listening sockets have been updated. */
 export function opensSockets(name: string): boolean {
   return settingByName(name)?.opensSockets === true;
 }
 
-/** Returns true if the effect of this setting only checks its value, so that it need not wait for the end of EXEC. */
+/** Returns true if applying this setting only validates its value, so it need not be deferred until the end of EXEC. */
 export function isOnlyChecked(name: string): boolean {
   return settingByName(name)?.isOnlyChecked === true;
 }
 
-/** Returns true for the name of a setting that CONFIG SET accepts with any value, although it does not exist here. */
+/**
+ * Returns true for a setting of a known Redis module that Skein does not define. CONFIG SET accepts and ignores any
+ * value for it.
+ */
 export function isIgnoredName(name: string): boolean {
   return isModuleSetting(name) && settingByName(name) === undefined;
 }

@@ -5,7 +5,10 @@ import { ShardPoliciesCodec } from './settings-codec-lists.ts';
 import { DurabilityRulesCodec, HistoryRulesCodec, MemoryRulesCodec } from './settings-codec-rules.ts';
 import { REDIS_VERSION } from './version.ts';
 
-/** Scripts get the version as a number with a byte for each part. */
+/**
+ * Accepts x.y.z with each component at most 255, because scripts receive the version as a number with one byte per
+ * component.
+ */
 function isVersion(value: string): boolean {
   return /^\d+\.\d+\.\d+$/.test(value) && value.split('.').every((part) => part.length <= 3 && Number(part) <= 255);
 }

@@ -1,6 +1,7 @@
 /**
- * Reads the settings of a start, as Redis does: the configuration file, then standard input (`-`), then options
- * (`--name value …`). They form one text with continuous line numbers, and later lines win.
+ * Reads the settings at startup in the same order as Redis: the configuration file, then standard input (`-`), then
+ * command-line options (`--name value …`). They are concatenated into one text with continuous line numbers, and later
+ * lines override earlier ones.
  */
 import { resolve } from 'node:path';
 import { isModuleSetting, parseModuleLine } from './module-lines.ts';
@@ -13,7 +14,7 @@ import type { SettingName } from './settings-table.ts';
 import { SETTINGS, settingByName } from './settings-table.ts';
 import { fileText, fromByteString, quoteWord, splitWords, toByteString, trimLine } from './settings-words.ts';
 
-/** The file system, as far as the parser needs it. */
+/** The file system operations that the parser needs. */
 export interface SettingsSources {
   /** Returns the bytes of a file. Throws like fs.readFileSync. */
   readFile(path: string): Uint8Array;
@@ -30,38 +31,44 @@ export interface LoadedSettings {
   values: Map<SettingName, SettingValue>;
   /** Absolute path of the configuration file, or ''. */
   configFile: string;
-  /** What this version ignores: settings with a changed value, and lines about modules. */
+  /**
+   * What was configured but has no effect in this version: unimplemented settings with a non-default value, and module
+   * directives.
+   */
   withoutEffect: string[];
-  /** The settings that a line names, even with their default value. */
+  /** The settings that were specified explicitly, even if with their default value. */
   mentioned: ReadonlySet<SettingName>;
-  /** File and line of each line that changed a setting. */
+  /** For each setting, the source locations (file and line) of the lines that changed its value. */
   locations: ReadonlyMap<SettingName, readonly string[]>;
 }
 
-/** Stops the start. `message` is the complete text for standard error. */
+/** A configuration error that aborts startup. `message` is the complete text to print to standard error. */
 export class SettingsError extends Error {}
 
 interface CommandLine {
-  /** The path as it was written, or ''. */
+  /** The configuration file path as given on the command line, or '' if there is none. */
   configFile: string;
   stdin: boolean;
   /** The options as lines of a configuration file. */
   options: string;
 }
 
-/** Redis refuses `--port=7000`, and also `-p 7000`. Most other programs take them. */
+/** Matches `--name=value`. Redis rejects `--port=7000` and `-p 7000`; Skein accepts both, as most other programs do. */
 const NAME_AND_VALUE = /^--([\w-]+)=(.*)$/s;
 
 function isOption(arg: string): boolean {
   return arg.startsWith('--');
 }
 
-/** Splits the command line into the configuration file and the options. `args` are without node and the script. */
+/**
+ * Splits the command line into the configuration file and the options. `args` excludes the node executable and the
+ * script path.
+ */
 export function parseCommandLine(args: readonly string[]): CommandLine {
   const line: CommandLine = { configFile: '', stdin: false, options: '' };
   let i = 0;
   if (args.length > 0 && !args[0].startsWith('-')) line.configFile = args[i++];
-  // The argument after a name alone is its value, even if it begins with --.
+  // The argument after a bare `--name` is that option's value, even if it begins with --.
   let nameMayFollow = true;
   for (; i < args.length; i++) {
     const next = i + 1 < args.length ? args[i + 1] : undefined;
@@ -91,8 +98,8 @@ export function parseCommandLine(args: readonly string[]): CommandLine {
 }
 
 /**
- * Returns the command line without the values of secret settings, or null if it has none. `args` are without node and
- * the script.
+ * Returns the command line with the values of secret settings redacted, or null if it contains no secret setting.
+ * `args` excludes the node executable and the script path.
  */
 export function redactCommandLine(args: readonly string[]): string | null {
   const { configFile, options } = parseCommandLine(args);
@@ -105,7 +112,7 @@ export function redactCommandLine(args: readonly string[]): string | null {
   return ['skein', configFile, ...shown].filter(Boolean).join(' ');
 }
 
-/** Settings of old versions that Redis or Valkey still accepts and ignores. */
+/** Obsolete settings that Redis or Valkey still accepts and ignores. */
 const WITHDRAWN = [
   'list-max-ziplist-entries',
   'list-max-ziplist-value',
@@ -121,8 +128,8 @@ const SYSTEM_ERRORS: Record<string, string> = {
 };
 
 /**
- * Reads all settings for these command line arguments. Throws SettingsError. With a configuration file the defaults are
- * Redis's; without one they suit a first try: an append-only file in ./data, and connections from this machine only.
+ * Loads all settings for these command-line arguments. Throws SettingsError. With a configuration file, the defaults
+ * are those of Redis. Without a file, the defaults suit a quick start: an AOF in ./data, and local connections only.
  */
 export function loadSettings(args: readonly string[], sources: SettingsSources): LoadedSettings {
   const line = parseCommandLine(args);
@@ -151,7 +158,10 @@ class Start {
   readonly #mentioned = new Set<SettingName>();
   readonly #locations = new Map<SettingName, string[]>();
   readonly #ignored = new Set<string>();
-  /** The reports of all lines that are refused, so that one attempt shows everything that is to be changed. */
+  /**
+   * The error reports of all invalid lines, collected so that a single start attempt shows everything that must be
+   * fixed.
+   */
   readonly #errors: string[] = [];
   #depth = 0;
 
@@ -162,7 +172,7 @@ class Start {
         setting.name,
         embedded ? (setting.defaultWithoutFile ?? setting.defaultValue) : setting.defaultValue,
       );
-    // The path is made absolute, because a line may be relative to it.
+    // Make the default `dir` absolute, because later paths may be resolved against it.
     this.#values.set('dir', toByteString(resolve(sources.cwd, this.#values.get('dir') as string)));
   }
 
@@ -178,7 +188,8 @@ class Start {
   }
 
   /**
-   * Applies all lines, and notes those that it refuses. `origin` returns where a line comes from, for error messages.
+   * Applies all lines and collects an error report for each invalid line. `origin` maps a line number to its source
+   * location, for error messages.
    */
   readLines(text: string, origin: (line: number) => string): void {
     const lines = text.split('\n');
@@ -192,7 +203,7 @@ class Start {
     }
   }
 
-  /** Returns why the line is refused, or null. */
+  /** Applies one configuration line. Returns null, or the reason why the line is invalid. */
   #readLine(words: string[], location: string): string | null {
     if (words.length === 0) return null;
     const name = words[0].toLowerCase();
@@ -243,7 +254,8 @@ class Start {
       starting: true,
       first,
       directory: (base, path) => {
-        // The first `dir` is not relative to the default, which may be ./data.
+        // The first `dir` line is resolved against the working directory, not against the default `dir`, which may be
+        // ./data.
         const from = first ? this.#sources.cwd : fromByteString(base);
         const found = this.#sources.directory(resolve(from, fromByteString(path)));
         return found === null ? null : toByteString(found);
@@ -252,10 +264,12 @@ class Start {
   }
 
   #include(word: string, location: string): null {
-    // Going on would read a file that includes itself several times for ever.
+    // Throw instead of collecting the error: a file that includes itself several times would otherwise take exponential
+    // time.
     if (this.#depth >= MAX_INCLUDE_DEPTH) throw new SettingsError(`${location}: Files include each other too deeply`);
     const path = fromByteString(word);
-    // The path is relative to `dir` if that was set before, because Redis changes its working directory there.
+    // Resolve the path against `dir` if `dir` was set earlier, because Redis changes its working directory when it
+    // reads `dir`.
     const base = fromByteString(this.#values.get('dir') as string);
     const from = this.#mentioned.has('dir') ? base : this.#sources.cwd;
     const files = /[*?[]/.test(path) ? this.#sources.listFiles(resolve(from, path)) : [resolve(from, path)];
@@ -265,7 +279,7 @@ class Start {
     return null;
   }
 
-  /** Returns an error for each valid value that the server cannot obey. */
+  /** Returns an error message for each setting whose value is valid but requires an unimplemented feature. */
   #impossibleValues(): string[] {
     const errors: string[] = [];
     for (const setting of SETTINGS) {
@@ -296,7 +310,7 @@ class Start {
   }
 }
 
-/** Returns a hint at what the user may have meant by the name of a setting, or ''. */
+/** Returns a hint to append to the error for an unknown setting name (the correct syntax or a similar name), or ''. */
 function suggestion(name: string): string {
   if (/^-|=/.test(name)) return '. Settings are written --name value';
   const meant = nearestWord(
@@ -306,13 +320,13 @@ function suggestion(name: string): string {
   return meant === null ? '' : `. Did you mean '${meant}'?`;
 }
 
-/** Splits a single quoted word that holds several, as in `--save '3600 1'`. */
+/** Splits a single quoted argument that contains several words, as in `--save '3600 1'`. */
 function apart(words: string[]): string[] {
   return words.length === 1 && words[0].includes(' ') ? (splitWords(words[0]) ?? words) : words;
 }
 
 const HEADER = '\n*** FATAL CONFIG FILE ERROR (Skein) ***\n';
-/** A file with more errors is probably no configuration file. */
+/** The maximum number of errors reported. A file with more errors is probably not a configuration file. */
 const MAX_REPORTS = 50;
 
 function lineReport(line: number, text: string, reason: string, origin: string): string {
@@ -333,7 +347,7 @@ export function informationWanted(args: readonly string[]): 'version' | 'help' |
 }
 
 const SUBCOMMANDS = ['cli', 'check', 'tune', 'health', 'migrate', 'export'] as const;
-/** The name of a program that src/main.ts runs in place of the server. */
+/** The name of a tool that src/main.ts runs instead of the server. */
 export type Subcommand = (typeof SUBCOMMANDS)[number];
 
 /** Returns the error for a first argument that is neither a subcommand nor the name of an existing file, or null. */

@@ -1,6 +1,7 @@
 /**
- * Settings of Redis 8 and Valkey 9 for things that Skein does in another way, or not at all. They exist so that the
- * files of these servers start Skein. When one gets an effect, it moves to the table of its theme.
+ * Settings of Redis 8 and Valkey 9 for functionality that Skein implements differently or not at all. They are defined
+ * so that Skein can start with the configuration files of those servers. When such a setting is implemented, it moves
+ * to the table of its theme.
  */
 import { choice, INT_MAX, integer, LONG_MAX, size, text, yesNo } from './setting.ts';
 
@@ -13,7 +14,10 @@ const PREFETCHED = 'Skein takes up to 16.';
 const OWN_SWITCH = 'Skein chooses that moment itself.';
 const CLIENT_ADDRESS = { missingFeature: 'separate addresses for clients and nodes (see cluster-announce-hostname)' };
 
-/** These only tune, or permit something that Skein never does. The log names those that differ from their default. */
+/**
+ * Settings that are safe to ignore: they only tune performance, or permit something that Skein never does. Non-default
+ * values are logged.
+ */
 const IGNORED = [
   integer('array-slice-size', 4096, 256, 65536, `Elements in a slice of an array. ${NO_ARRAYS}`),
   integer('array-sparse-kmax', 10, 0, 256, `Elements above which a slice of an array is dense. ${NO_ARRAYS}`),
@@ -73,7 +77,7 @@ const IGNORED = [
     LONG_MAX,
     'Milliseconds after which the source of a migration takes writes again. Skein does when none can be lost.',
   ),
-  // Redis and Valkey hide these, too, but CONFIG REWRITE writes them when they are changed.
+  // Redis and Valkey also hide the following settings, but CONFIG REWRITE writes them if they were changed.
   integer('cluster-ping-interval', 0, 0, LONG_MAX, 'Milliseconds between pings on the bus.', HIDDEN),
   integer('cluster-message-gossip-perc', 10, 1, 100, 'Percentage of the nodes that a ping tells about.', HIDDEN),
   integer('cluster-slot-migration-max-archived-tasks', 32, 1, INT_MAX, 'Finished migrations to list.', HIDDEN),
@@ -87,7 +91,7 @@ const IGNORED = [
   text('debug-context', '', 'A text for crash reports.', HIDDEN),
 ] as const;
 
-/** Clients or data would come to harm if these were ignored, so only their defaults are accepted. */
+/** Settings that accept only their default, because ignoring another value would harm clients or data. */
 const REFUSED = [
   integer('cluster-databases', 1, 1, INT_MAX, 'Number of databases in cluster mode.', {
     atStart: true,

@@ -1,4 +1,4 @@
-/** Settings for the process: supervision, security, observation, scripts, databases. */
+/** Settings for the process: supervision, security, monitoring, scripts, databases. */
 import { choice, custom, INT_MAX, integer, LONG_MAX, text, yesNo } from './setting.ts';
 import { FlagsCodec } from './settings-codec.ts';
 import { EventClassesCodec, OomScoresCodec, PercentilesCodec } from './settings-codec-lists.ts';
@@ -6,7 +6,7 @@ import { RenamesCodec, UsersCodec } from './settings-codec-security.ts';
 
 const PERMISSIONS = ['no', 'yes', 'local'];
 
-/** Words of shutdown-on-sigterm and shutdown-on-sigint. Bit i of the value is word i. */
+/** The flags of shutdown-on-sigterm and shutdown-on-sigint. Bit i of the setting's value corresponds to element i. */
 export const SHUTDOWN_WORDS = ['save', 'nosave', 'now', 'force'] as const;
 
 function shutdownFlags(): FlagsCodec {
@@ -49,7 +49,7 @@ export const PROCESS_SETTINGS = [
     'availability-zone',
     '',
     'Where this server runs. INFO, HELLO, and CLUSTER SLOTS and SHARDS show it, so that clients can read from a replica nearby.',
-    // The acceptor publishes it together with the addresses of the nodes.
+    // `opensSockets` is set because the acceptor publishes the zone together with the node addresses.
     {
       opensSockets: true,
       implemented: true,

@@ -1,14 +1,14 @@
 /**
- * The current settings in shared memory. Every thread reads and changes them.
+ * The current settings, stored in shared memory. Any thread can read and change them.
  *
  *   control  Int32Array     [0] lock: 0 free, 1 held     [1] epoch: odd during a change
  *   values   Float64Array   numbers, yes/no (1, 0) and choices, by INDEX (settings-table.ts)
- *   texts    bytes          [u32 length, bytes] for each text, by TEXT_INDEX
+ *   texts    bytes          [u32 length, bytes] for each string setting, by TEXT_INDEX
  *
- * Invariant 1: `values` and `texts` change under the lock only, while the epoch is odd. Readers take no lock.
- * Invariant 2: texts are consistent if the epoch was even, and the same before and after decoding.
- * Invariant 3: a single number is always whole (aligned Float64). Several numbers are consistent only if the epoch did
- *              not change.
+ * Invariant 1: `values` and `texts` change only under the lock, while the epoch is odd. Readers take no lock (seqlock).
+ * Invariant 2: decoded strings are consistent if the epoch was even and did not change during decoding.
+ * Invariant 3: reading a single number never tears (aligned Float64). Several numbers are consistent only if the epoch
+ * did not change.
  */
 
 import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
@@ -31,23 +31,26 @@ import {
 
 const LOCK = 0;
 const EPOCH = 1;
-/** Limit for all texts together. */
+/** The size limit for all string values combined. */
 const TEXT_BYTES = 1 << 20;
 
 export interface SettingsMemory {
   control: SharedArrayBuffer;
   values: SharedArrayBuffer;
   texts: SharedArrayBuffer;
-  /** The number of settings that the creating thread knew. */
+  /** The number of settings registered in the thread that created this memory. */
   count: number;
   layout: SettingsLayout;
 }
 
 export type SettingValues = Readonly<Record<SettingName, SettingValue>>;
 
-/** A thread's view of the shared settings. `SettingsStore.create` makes the memory that the constructor takes. */
+/**
+ * A thread's view of the shared settings. `SettingsStore.create` allocates the memory that is passed to the
+ * constructor.
+ */
 export class SettingsStore {
-  /** The numbers by INDEX, for hot code. Only this class writes them. */
+  /** The numeric values, indexed by INDEX, for direct reads on hot paths. Only this class writes them. */
   readonly values: Float64Array;
   readonly #control: Int32Array;
   readonly #textBytes: Buffer;
@@ -58,8 +61,8 @@ export class SettingsStore {
   #listenersEpoch = 0;
 
   /**
-   * Creates the shared memory. `initial` has values by name or alias, as loadSettings() returns them or as texts of a
-   * configuration file. All other settings get Redis's default.
+   * Allocates and initializes the shared memory. `initial` maps names or aliases to values, either parsed (as
+   * loadSettings() returns them) or as strings in configuration file syntax. All other settings get Redis's default.
    */
   static create(initial: ReadonlyMap<string, SettingValue> | Readonly<Record<string, SettingValue>>): SettingsMemory {
     const memory: SettingsMemory = {
@@ -84,8 +87,8 @@ export class SettingsStore {
   }
 
   constructor(memory: SettingsMemory) {
-    // The thread of a feature only reads settings, and does not load the list of features, which would bring all
-    // commands with it.
+    // Adopt the creator's layout if it contains settings that this thread has not registered. A feature's own thread
+    // only reads settings and does not load the feature list, which would import all commands.
     if (memory.count > SETTINGS.length) adoptLayout(memory.layout);
     this.values = new Float64Array(memory.values);
     this.#control = new Int32Array(memory.control);
@@ -93,14 +96,17 @@ export class SettingsStore {
     this.#textBytes = bufferOf(memory.texts);
   }
 
-  /** A counter that changes with every change of a setting. What is read afterwards is at least as new. */
+  /**
+   * A counter that advances whenever a setting changes. Values read after this counter are at least as recent as the
+   * counter.
+   */
   get epoch(): number {
     return Atomics.load(this.#control, EPOCH);
   }
 
   /**
-   * Calls `read` now, and in refresh() after each change. It is meant for values that are computed from settings,
-   * timers and the like.
+   * Registers a listener, which is called immediately and then by refresh() after each change. Use it to update state
+   * derived from settings, such as cached values and timers.
    */
   onChange(read: () => void): void {
     this.#listeners.push(read);
@@ -108,8 +114,8 @@ export class SettingsStore {
   }
 
   /**
-   * Calls the listeners if a setting has changed. Each thread calls this between batches. Without a change it costs one
-   * comparison.
+   * Calls the listeners if a setting has changed. Each thread calls this between batches. If nothing changed, it costs
+   * one comparison.
    */
   refresh(): void {
     if (!this.needsRefresh) return;
@@ -122,7 +128,10 @@ export class SettingsStore {
     return this.#control[EPOCH] !== this.#listenersEpoch;
   }
 
-  /** Returns an integer, bytes, 1/0 for yes/no, or the index of a choice's word. */
+  /**
+   * Returns the numeric value of a setting: an integer, a size in bytes, 1/0 for yes/no, or the index of the selected
+   * choice.
+   */
   number(name: SettingName): number {
     return this.values[INDEX[name]];
   }
@@ -133,8 +142,8 @@ export class SettingsStore {
   }
 
   /**
-   * Returns a text as a byte string (latin1), the word of a choice, or the digits of a number. The first call after a
-   * change decodes all texts, so hot code should not call it.
+   * Returns the value as a string: a byte string (latin1) for a string setting, the word of a choice, or a formatted
+   * number. The first call after a change decodes all string settings, so avoid it on hot paths.
    */
   text(name: SettingName): string {
     const index = TEXT_INDEX.get(name);
@@ -143,7 +152,7 @@ export class SettingsStore {
     return this.#texts[index];
   }
 
-  /** Returns a text decoded from UTF-8, as the file system needs a path. */
+  /** Returns a string setting decoded from UTF-8, for use as a file system path. */
   path(name: SettingName): string {
     return Buffer.from(this.text(name), 'latin1').toString('utf8');
   }
@@ -160,8 +169,9 @@ export class SettingsStore {
   }
 
   /**
-   * Makes the changes that `decide` returns, all at once. `decide` runs under the lock: it may read this store, but
-   * must not throw or wait. Null means no change. Returns false, without any change, if the texts are too long.
+   * Atomically applies the changes that `decide` returns (null for none). `decide` runs under the lock: it may read
+   * this store, but must not throw or block. Returns false and changes nothing if the string values would exceed their
+   * size limit.
    */
   tryChange(decide: () => ReadonlyMap<SettingName, SettingValue> | null): boolean {
     return this.#underLock(() => {
@@ -170,12 +180,12 @@ export class SettingsStore {
     });
   }
 
-  /** Works like `tryChange` for a change that the server depends on. Throws if the texts are too long. */
+  /** Like `tryChange`, for changes that must succeed. Throws if the string values would exceed their size limit. */
   change(decide: () => ReadonlyMap<SettingName, SettingValue> | null): void {
     if (!this.tryChange(decide)) throw new Error('the texts of all settings together are too long');
   }
 
-  /** Makes all threads call their listeners, as after a change. */
+  /** Advances the epoch without changing a value, so that all threads call their listeners. */
   touch(): void {
     this.#underLock(() => Atomics.add(this.#control, EPOCH, 2));
   }
@@ -191,7 +201,7 @@ export class SettingsStore {
   }
 
   #write(changes: ReadonlyMap<SettingName, SettingValue>): boolean {
-    // A thread without the list of features would drop the texts of their settings.
+    // A thread that has not loaded the feature list would drop the string values of the features' settings.
     if (this.#count !== SETTINGS.length) throw new Error('this thread does not know all settings');
     const encoded = this.#encodeTexts(changes);
     if (encoded !== null && encoded.length > TEXT_BYTES) return false;
@@ -207,7 +217,7 @@ export class SettingsStore {
     return true;
   }
 
-  /** Returns the text area as it is after the changes, or null if no text changes. */
+  /** Returns the encoded string area with `changes` applied, or null if no string setting changes. */
   #encodeTexts(changes: ReadonlyMap<SettingName, SettingValue>): Buffer | null {
     const names = [...TEXT_INDEX.keys()];
     if (!names.some((name) => changes.has(name))) return null;
@@ -229,7 +239,8 @@ export class SettingsStore {
       texts.length = 0;
       let at = 0;
       for (let i = 0; i < TEXT_INDEX.size && at + 4 <= TEXT_BYTES; i++) {
-        // A half-written length may be anything. The epoch differs then, and the loop repeats.
+        // Clamp the length, because a concurrent write can leave any value here. In that case the epoch has changed and
+        // the loop retries.
         const end = Math.min(at + 4 + this.#textBytes.readUInt32LE(at), TEXT_BYTES);
         texts.push(this.#textBytes.toString('latin1', at + 4, end));
         at = end;

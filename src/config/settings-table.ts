@@ -1,9 +1,9 @@
 /**
- * The table of all settings: those of the core, and those that features add. The parser, CONFIG, the shared store and
- * skein.conf use it. It also assigns each setting its index in the shared store (settings-store.ts):
+ * The table of all settings, both those of the core and those that features add. The parser, CONFIG, the shared store
+ * and the skein.conf generator use it. It also assigns each setting its index in the shared store (settings-store.ts):
  *
- *   numbers  one for each number, yes/no and choice; a text has `numberCount` numbers (client-output-buffer-limit: 9)
- *   texts    one for each setting whose codec has kind 'text'
+ *   numbers  one per number, yes/no and choice; `numberCount` per string setting (client-output-buffer-limit: 9)
+ *   texts    one per setting whose codec has kind 'text'
  */
 
 import type { Setting } from './setting.ts';
@@ -50,12 +50,12 @@ export const SETTINGS: readonly Setting<SettingName>[] = all;
 export const SETTING_THEMES: ReadonlyMap<string, readonly Setting<SettingName>[]> = themes;
 
 /**
- * Appends settings to the table. Every thread that changes settings must have added the same ones before it opens a
- * store.
+ * Appends settings to the table under the heading `title`. Every thread that changes settings must have added the same
+ * settings before it opens a store.
  */
 export function addSettings(title: string, settings: readonly Setting<SettingName>[]): void {
   const earlier = themes.get(title) ?? [];
-  // The theme moves to the end, so that skein.conf has the features in the order of their list.
+  // Move the theme to the end of the map, so that skein.conf lists the features in the order of the feature list.
   themes.delete(title);
   themes.set(title, [...earlier, ...settings]);
   for (const setting of settings) {
@@ -74,7 +74,10 @@ export function addSettings(title: string, settings: readonly Setting<SettingNam
 
 for (const { title, settings } of CORE_THEMES) addSettings(title, settings);
 
-/** What a thread must know to read settings that it has not added. Unlike the table, it can be sent in a message. */
+/**
+ * The indexes that a thread needs to read settings that it has not registered. Unlike the table, the layout can be sent
+ * to another thread.
+ */
 export interface SettingsLayout {
   readonly index: Readonly<typeof index>;
   readonly textIndex: ReadonlyMap<SettingName, number>;
@@ -83,7 +86,10 @@ export interface SettingsLayout {
 
 export const LAYOUT: SettingsLayout = { index, textIndex, choiceWords };
 
-/** Lets this thread read all settings of the thread that has sent `layout`. It must add no settings afterwards. */
+/**
+ * Merges another thread's `layout` into this thread's indexes, so that this thread can read all of that thread's
+ * settings. Do not call `addSettings` afterwards.
+ */
 export function adoptLayout(layout: SettingsLayout): void {
   Object.assign(index, layout.index);
   for (const [name, at] of layout.textIndex) textIndex.set(name, at);
@@ -95,25 +101,25 @@ export function settingByName(name: string): Setting<SettingName> | undefined {
   return byName.get(name.toLowerCase());
 }
 
-/** Returns every name and alias that CONFIG knows. */
+/** Returns every name and alias that is available through CONFIG. */
 export function settingNames(): string[] {
   return all.flatMap(({ name, alias, fileOnly }) => (fileOnly ? [] : [name, alias ?? []].flat()));
 }
 
 /**
- * Index of a setting in `SettingsStore.values`, for hot code: `const LIMIT = INDEX.maxmemory` once, then
- * `settings.values[LIMIT]`. That is as fast as a field. It must not be used for texts without numbers, which have no
- * index of their own.
+ * The index of each setting in `SettingsStore.values`, for hot paths: evaluate `const LIMIT = INDEX.maxmemory` once,
+ * then read `settings.values[LIMIT]`, which is as fast as a field access. Do not use it for string settings whose
+ * `numberCount` is 0: they have no index of their own.
  */
 export const INDEX = index as Record<SettingName, number>;
 /** Returns the length of the store's `values`. */
 export function numberCount(): number {
   return nextIndex;
 }
-/** Index of a text in the store. */
+/** The position of each string setting in the store's `texts` area. */
 export const TEXT_INDEX: ReadonlyMap<SettingName, number> = textIndex;
 
-/** Returns the word for a value: enumWord('appendfsync', 1) is 'always'. */
+/** Formats the numeric value of a setting, typically a choice: enumWord('appendfsync', 1) is 'always'. */
 export function enumWord(name: SettingName, value: number): string {
   // A setting that comes from an adopted layout has no codec in this thread.
   return byName.get(name)?.codec.format(value) ?? choiceWords.get(name)?.[value] ?? String(value);

@@ -10,8 +10,8 @@ import { digitsValue, MAX_INT64, MIN_INT64, parseInt64 } from '../resp/numbers.t
 const BYTE_ORDER_MARK = Buffer.from('efbbbf', 'hex').toString('latin1');
 
 /**
- * Decodes a configuration file and drops a byte order mark. Throws on UTF-16 and on NUL bytes, which would cut off
- * values.
+ * Decodes a configuration file to a byte string and strips a UTF-8 byte order mark. Throws on UTF-16 and on NUL bytes,
+ * which would truncate values.
  */
 export function fileText(bytes: Uint8Array): string {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
@@ -24,7 +24,7 @@ export function fileText(bytes: Uint8Array): string {
   return text.startsWith(BYTE_ORDER_MARK) ? text.slice(BYTE_ORDER_MARK.length) : text;
 }
 
-/** Removes blanks, tabs and line ends at both sides; trim() would remove more. */
+/** Strips spaces, tabs, CR and LF from both ends. String.prototype.trim() would also strip other characters. */
 export function trimLine(line: string): string {
   let start = 0;
   let end = line.length;
@@ -34,8 +34,9 @@ export function trimLine(line: string): string {
 }
 
 /**
- * Splits a line at blanks. Double quotes allow the escapes \n \r \t \b \a \xHH \", single quotes allow \'. A blank or
- * the end must follow a closing quote. Returns null if the quotes do not balance.
+ * Splits a line at whitespace, like Redis's sdssplitargs(). Double quotes allow the escapes \n \r \t \b \a \xHH \", and
+ * single quotes allow \'. A closing quote must be followed by whitespace or the end of the line. Returns null if the
+ * quotes are unbalanced.
  */
 export function splitWords(line: string): string[] | null {
   const args = new Args(0);
@@ -60,31 +61,33 @@ export function quoteWord(word: string): string {
   return `${out}"`;
 }
 
-/** Joins words to a line that splitWords() restores. Only words that need it are quoted. */
+/** Joins words into a line, quoting only where necessary. The inverse of splitWords(). */
 export function joinWords(words: readonly string[]): string {
   return words.map((word) => (/^[!-~]+$/.test(word) && !/["']/.test(word) ? word : quoteWord(word))).join(' ');
 }
 
-/** Converts a JavaScript string to a byte string with UTF-8. */
+/** Encodes a JavaScript string as UTF-8 and returns the bytes as a byte string. */
 export function toByteString(text: string): string {
   return Buffer.from(text, 'utf8').toString('latin1');
 }
 
-/** Converts a byte string with UTF-8 (a path, for example) to a JavaScript string. */
+/** Decodes a byte string that contains UTF-8 (a path, for example) to a JavaScript string. */
 export function fromByteString(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString('utf8');
 }
 
 const UINT64_MAX = 2n ** 64n - 1n;
 
-/** Parses a signed 64-bit integer without plus sign, blanks and leading zeros. Returns null for any other word. */
+/**
+ * Parses a signed 64-bit integer. Returns null for anything else, including a plus sign, whitespace or leading zeros.
+ */
 export function parseStrictInteger(word: string): bigint | null {
   return parseInt64(Buffer.from(word, 'latin1'), 0, word.length);
 }
 
 /**
- * Parses an integer like strtoll in C: leading blanks, a sign and leading zeros are allowed, the empty word is 0, and
- * numbers out of range become the nearest limit. Returns null if anything follows the digits.
+ * Parses an integer like C's strtoll(): leading whitespace, a sign and leading zeros are allowed, the empty string is
+ * 0, and out-of-range numbers are clamped to 64 bits. Returns null if anything follows the digits.
  */
 export function parseLooseInteger(word: string, base: 8 | 10 = 10): bigint | null {
   const parts = /^[ \t-\r]*([+-]?)([0-9]+)$/.exec(word);
@@ -107,8 +110,8 @@ const MEMORY_UNITS: Record<string, bigint> = {
 };
 
 /**
- * Parses a memory size ("1gb", "64MB", "100k", "123") to bytes. Returns null for other words. As in Redis, digits
- * beyond 64 bits count as the largest number, and the product with the unit wraps at 64 bits.
+ * Parses a memory size ("1gb", "64MB", "100k", "123") to bytes, or returns null if it is invalid. As in Redis, the
+ * digits saturate at 2^64 - 1, and the multiplication by the unit wraps at 64 bits.
  */
 export function parseMemory(word: string): bigint | null {
   const parts = /^([0-9]*)([a-zA-Z]*)$/.exec(word);

@@ -1,12 +1,12 @@
-/** The meaning of the setting snapshot-memory. */
+/** Computes the effective value of the snapshot-memory setting. */
 import type { SettingsStore } from './settings-store.ts';
 
 const SHARE_OF_DATA = 0.3;
 const MIN_BYTES = 16 * 2 ** 20;
-/** Snapshots of little data may use this much, unless `maxmemory` shows that memory is scarce. */
+/** The default limit for small datasets, unless 30% of `maxmemory` is lower. */
 const SMALL_DATA_BYTES = 64 * 2 ** 20;
 
-/** Returns the bytes that a snapshot may keep beside `dataBytes` of data. */
+/** Returns the memory limit in bytes for the old versions that a snapshot retains, given a dataset of `dataBytes`. */
 export function snapshotMemoryBound(settings: Pick<SettingsStore, 'number'>, dataBytes: number): number {
   const chosenBytes = settings.number('snapshot-memory');
   if (chosenBytes !== 0) return chosenBytes;

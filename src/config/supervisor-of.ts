@@ -1,4 +1,4 @@
-/** The init system that supervises the process, as the setting `supervised` and the environment tell. */
+/** Detects the init system that supervises the process, from the `supervised` setting and the environment. */
 import type { SettingsStore } from './settings-store.ts';
 import { enumWord } from './settings-table.ts';
 

@@ -1,9 +1,9 @@
 /**
- * The version of Redis with the same commands and replies. Clients see the setting `redis-version`, whose default this
- * is.
+ * The Redis version whose commands and replies Skein implements. This is the default of the `redis-version` setting,
+ * which is what clients see.
  */
 export const REDIS_VERSION = '7.4.0';
-/** The version of Valkey whose commands a script can call. Only scripts see it. */
+/** The Valkey version reported to scripts, which can call that version's commands. It is not reported anywhere else. */
 export const VALKEY_VERSION = '9.1.0';
-/** The same as in package.json. */
+/** The package version. Must match package.json. */
 export const SKEIN_VERSION = '0.1.0';

@@ -1,7 +1,7 @@
 /**
- * Commands and categories of Redis 8.8 and Valkey 9.1 that Skein lacks. A rule about them allows or denies nothing
- * here, so it is kept as it is, and their ACL files load. Any other unknown name is an error, because a misspelled
- * `-flushall` would leave the command allowed.
+ * Commands and categories of Redis 8.8 and Valkey 9.1 that Skein does not implement. Rules that name them are stored
+ * but have no effect, so that ACL files from those servers load. Any other unknown name is an error, because a
+ * misspelled `-flushall` would leave the command allowed.
  */
 import type { CommandCatalog } from './command-catalog.ts';
 
@@ -15,14 +15,14 @@ const ABSENT: ReadonlySet<string> = new Set([
 
 const absentCommands: RegExp[] = [/^(ts|timeseries)\.\w+$/];
 
-/** Registers, for this thread, further commands that Skein lacks, by patterns for their names in lower case. */
+/** Registers more unimplemented commands for this thread, as patterns that match their lower-case names. */
 export function addAbsentCommands(names: readonly RegExp[]): void {
   absentCommands.push(...names);
 }
 
 /**
- * `name` is a rule in lower case without its sign: `arget`, `@array`. What a feature has added under such a name is not
- * absent.
+ * Returns true if `name` is a known Redis or Valkey command or category that this server does not implement. `name` is
+ * a lower-case rule without its sign, such as `arget` or `@array`. Returns false if a feature has registered that name.
  */
 export function isAbsent(name: string, catalog: CommandCatalog): boolean {
   const isListed = ABSENT.has(name) || (/^[\w.|]+$/.test(name) && absentCommands.some((names) => names.test(name)));

@@ -4,8 +4,8 @@ import type { ListedUser, UserLine, Users } from './users.ts';
 const NOTHING_CHANGED = 'WARNING: ACL errors detected, no change to the previously active ACL rules was performed';
 
 /**
- * Returns the users of a file, or all its errors as one text, as Redis does. `text` is a byte string (latin1). `path`
- * is only used in errors.
+ * Parses an ACL file. Returns its users, or all errors concatenated into one message, as Redis does. `text` is a byte
+ * string (latin1). `path` is used only in error messages.
  */
 export function parseAclFile(text: string, path: string, users: Users): UserLine[] | string {
   const lines: UserLine[] = [];

@@ -1,11 +1,11 @@
 /**
- * ACL LOG: the commands and logins that were denied, in shared memory.
+ * ACL LOG: denied commands and failed authentications, stored in shared memory.
  *
  *   control  Int32: | lock | entries | – … | order: the slots of the entries, oldest first, then the free slots |  then Float64: next id
  *   slots    2 KiB each:  Float64 id, count, first ms, last ms | Int32 reason, context, lengths of object, user and client | their bytes
  *
  * All threads read and write under the lock.
- * Invariant 1: `order` has each slot once.
+ * Invariant 1: `order` contains each slot exactly once.
  */
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
@@ -16,9 +16,9 @@ const SLOT_BYTES = 2048;
 const SLOT_DOUBLES = SLOT_BYTES / 8;
 const SLOT_WORDS = SLOT_BYTES / 4;
 const HEAD_BYTES = 64;
-/** An entry keeps at most this many bytes of a key or channel. */
+/** The maximum length of the key or channel name stored in an entry. */
 export const MAX_OBJECT_BYTES = 512;
-/** The max bytes of the object, the user and the client. */
+/** The maximum lengths in bytes of the `object`, `user` and `client` strings of an entry. */
 const CAPACITIES = [MAX_OBJECT_BYTES, 256, SLOT_BYTES - HEAD_BYTES - MAX_OBJECT_BYTES - 256] as const;
 
 const LOCK = 0;
@@ -33,7 +33,10 @@ const W_REASON = 8;
 const W_CONTEXT = 9;
 const W_LENGTHS = 10;
 
-/** An event joins one of the newest SEARCHED entries if that is like it and not older than SAME_MS, as in Redis. */
+/**
+ * As in Redis, a denial is merged into a matching entry among the newest SEARCHED entries if that entry is at most
+ * SAME_MS old.
+ */
 const SEARCHED = 10;
 const SAME_MS = 60_000;
 
@@ -42,7 +45,10 @@ export const REFUSAL_CONTEXTS = ['toplevel', 'multi', 'lua'] as const;
 export type RefusalReason = (typeof REFUSAL_REASONS)[number];
 export type RefusalContext = (typeof REFUSAL_CONTEXTS)[number];
 
-/** A denied command or login. Its texts are byte strings (latin1), and are cut to their capacity in a slot. */
+/**
+ * A denied command or failed authentication. The strings are byte strings (latin1) and are truncated to CAPACITIES when
+ * stored.
+ */
 export interface Refusal {
   readonly reason: RefusalReason;
   readonly context: RefusalContext;
@@ -88,8 +94,8 @@ export class AclLog {
   }
 
   /**
-   * Records a refusal, or counts it in a recent entry that is like it. Keeps at most `maxEntries` (acllog-max-len)
-   * entries.
+   * Records a denial, or increments the count of a recent matching entry. Then trims the log to `maxEntries`
+   * (acllog-max-len) entries.
    */
   add(refusal: Refusal, nowMs: number, maxEntries: number): void {
     const texts = [refusal.object, refusal.user, refusal.client].map((text, i) => text.slice(0, CAPACITIES[i]));
@@ -107,7 +113,7 @@ export class AclLog {
     });
   }
 
-  /** Returns the index in `order` of an entry that the refusal can join, or -1. */
+  /** Returns the index in `order` of a recent entry with the same reason, context, object and user, or -1. */
   private findAlike(refusal: Refusal, texts: readonly string[], nowMs: number): number {
     const entries = this.words[ENTRIES];
     for (let i = entries - 1; i >= Math.max(0, entries - SEARCHED); i--) {
@@ -126,7 +132,10 @@ export class AclLog {
     order[words[ENTRIES] - 1] = slot;
   }
 
-  /** Begins a new entry, which is the newest. Without memory for another slot it takes that of the oldest. */
+  /**
+   * Appends a new entry. If memory for another slot cannot be committed, the oldest entry is dropped and its slot
+   * reused.
+   */
   private open(refusal: Refusal, texts: readonly string[], nowMs: number): void {
     if (!this.slots.reach((this.order[this.words[ENTRIES]] + 1) * SLOT_BYTES)) this.trim(this.words[ENTRIES] - 1);
     const slot = this.order[this.words[ENTRIES]++];
@@ -187,7 +196,7 @@ export class AclLog {
     });
   }
 
-  /** Drops all entries. The ids do not start again. */
+  /** Removes all entries. Entry ids are not reset. */
   reset(): void {
     underWordLock(this.words, LOCK, () => this.trim(0));
   }

@@ -1,6 +1,6 @@
-/** The commands that rules name: by full name, or by category. */
+/** Resolves the command and category names used in ACL rules. */
 
-/** What rules need to know of a command. */
+/** The properties of a command that ACL rules use. */
 export interface NamedCommand {
   readonly id: number;
   /** 'get', or 'client|list' for a subcommand. */
@@ -13,13 +13,13 @@ export interface NamedCommand {
 /** Finds commands by full name or by category, for the rules of ACL SETUSER. */
 export class CommandCatalog {
   readonly commands: readonly NamedCommand[];
-  /** The number of ids. Every id is below it. */
+  /** The upper bound of the command ids: the highest id plus one. */
   readonly ids: number;
   private readonly categories: readonly string[];
   private readonly byName: ReadonlyMap<string, NamedCommand>;
   private readonly containers: ReadonlySet<NamedCommand>;
 
-  /** `categories` has the name of each bit of `categoryBits`, without '@'. */
+  /** `categories[i]` is the name, without '@', of the category that bit i of `categoryBits` represents. */
   constructor(commands: readonly NamedCommand[], categories: readonly string[]) {
     this.commands = commands;
     this.categories = categories;

@@ -5,7 +5,7 @@ const OUT_OF_RANGE = 'The provided database ID is out of range';
 const MAX_DATABASE = 2 ** 31 - 1;
 const PREFIX = 'db=';
 
-/** An immutable set of database numbers: `after` returns a new one. */
+/** An immutable set of database numbers. `withRule` returns a new set. */
 export class DatabaseSet {
   /** True if every database of this server is allowed, by `alldbs` or by a complete list. */
   readonly isComplete: boolean;
@@ -14,8 +14,8 @@ export class DatabaseSet {
   private readonly count: number;
 
   /**
-   * `count` is the number of databases that the server has. `numbers` may name others, too. Without it, all are
-   * allowed.
+   * `count` is the number of databases of the server. `numbers` lists the allowed databases and may include numbers
+   * that do not exist; null allows all databases.
    */
   constructor(count: number, numbers: readonly number[] | null = null) {
     this.count = count;
@@ -24,8 +24,8 @@ export class DatabaseSet {
   }
 
   /**
-   * Returns the set that a rule puts in the place of this one, or null if it is another kind of rule. Throws
-   * AclRuleError.
+   * Returns the set that results from applying a database rule, or null if the rule is of another kind. Throws
+   * AclRuleError if the rule is invalid.
    */
   after(lowerCaseRule: string): DatabaseSet | null {
     if (lowerCaseRule === 'alldbs') return new DatabaseSet(this.count);
@@ -35,8 +35,8 @@ export class DatabaseSet {
   }
 
   /**
-   * Returns true if `db` is a database of this server that is not allowed. Any other number, and NaN, gets the error of
-   * its command.
+   * Returns true if `db` is an existing database that is not allowed. Returns false for out-of-range numbers and NaN,
+   * so that the command reports its own error.
    */
   refuses(db: number): boolean {
     return this.numbers !== null && db >= 0 && db < this.count && !this.numbers.has(db);

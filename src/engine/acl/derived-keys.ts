@@ -1,18 +1,24 @@
 /**
- * Rights on the keys that the server writes by itself (src/storage/keyspace/own-keys.ts). Their names say nothing about
- * who may see their content, so a pattern that happens to match a name must not grant access.
+ * Permissions for the keys that the server writes itself (src/storage/keyspace/own-keys.ts). Their names do not
+ * indicate who may see their contents, so a key pattern that happens to match such a name must not grant access.
  *
- *   history of a key                    has the rights of that key
- *   reply of CLIENT ONCE, slot marker   can concern any key, so it needs a pattern for all keys, and all databases
+ *   history of a key                 requires the same permissions as that key
+ *   CLIENT ONCE reply, slot marker   can concern any key, so it requires access to all keys and all databases
  */
 
 import { isMarkerKey, isSessionKey, keyOfHistory, mayBeHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import { KeyMatcher } from '../../storage/keyspace/patterns/key-matcher.ts';
 import type { Selector } from './selector.ts';
 
-/** Checks keys against a selector by these rules. It must be told the pattern of each history rule. */
+/**
+ * Checks keys against a selector, applying the special permissions for derived keys. The pattern of every history rule
+ * must be registered with `addHistoryPattern`.
+ */
 export class DerivedKeys {
-  /** The patterns of all history rules since the start. Those of removed rules stay, because their streams do. */
+  /**
+   * The patterns of all history rules since startup. Patterns of removed rules are retained, because their history
+   * streams still exist.
+   */
   readonly historyPatterns = new Map<string, KeyMatcher>();
 
   /** Registers the pattern of a history rule, which is the rule's first word, in latin1. */
@@ -20,7 +26,10 @@ export class DerivedKeys {
     this.historyPatterns.set(pattern, new KeyMatcher(pattern));
   }
 
-  /** Decides whether `selector` allows the key buf[start, end), be it derived or not. `use` has the bits of KEY_USE. */
+  /**
+   * Returns true if `selector` allows access to the key buf[start, end), which may be a derived or an ordinary key.
+   * `use` is a KEY_USE bit mask.
+   */
   allows(selector: Selector, buf: Buffer, start: number, end: number, use: number): boolean {
     if (isSessionKey(buf, start, end) || isMarkerKey(buf, start, end))
       return selector.allowsEveryKey(use) && selector.databases.isComplete;
@@ -29,14 +38,16 @@ export class DerivedKeys {
     return this.allows(selector, source, 0, source.length, use);
   }
 
-  /** Returns the key whose history has this name, or null. */
+  /** Returns the source key of the history key `name`, or null if `name` is not a history key. */
   private sourceOf(name: string): Buffer | null {
     const text = keyOfHistory(name);
     if (text === null) return null;
     const key = Buffer.from(text, 'latin1');
-    // Applications have their own keys named `{user}:history`, so this short form counts only under a rule.
+    // Applications may have their own keys named like `{user}:history`, so this short form is treated as a history key
+    // only if a history rule matches. Longer forms always are.
     if (name.length > `{${text}}:history`.length) return key;
-    // Patterns of keys do not depend on the database, so a rule for one database counts in all.
+    // ACL key patterns are independent of the database, so a history rule for one database is applied to all databases
+    // here.
     for (const matcher of this.historyPatterns.values())
       if (matcher.matches(matcher.db, key, 0, key.length)) return key;
     return null;

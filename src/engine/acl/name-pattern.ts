@@ -1,22 +1,20 @@
 /**
- * A pattern for keys or channels. Those with one '*', at their beginning or end, are compared as text, others by
- * globMatch.
+ * Key and channel patterns of ACL rules. Literal patterns and patterns with a single leading or trailing '*' are
+ * matched by byte comparison; all other patterns use globMatch.
  */
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 
 const STAR = '*';
 const SPECIAL = /[*?[\\]/;
-/** What a name must do with the text of the pattern. */
+/** How a name is compared with the pattern: exactly, by prefix, by suffix, or as a glob. */
 const RULE = { equal: 0, beginWith: 1, endWith: 2, match: 3 } as const;
 
-/**
- * An immutable pattern that matches byte ranges, with regard to case. Only the empty pattern matches the empty name.
- */
+/** An immutable, case-sensitive pattern that matches byte ranges. Only the empty pattern matches the empty name. */
 export class NamePattern {
   /** The pattern, in latin1. */
   readonly text: string;
   private readonly rule: number;
-  /** The bytes that names are compared with. They lack the '*', except for RULE.match. */
+  /** The bytes that names are compared with: the pattern without its '*', or the whole pattern for RULE.match. */
   private readonly bytes: Buffer;
 
   constructor(text: string) {

@@ -1,4 +1,4 @@
-/** A rule that cannot be applied. The message is the end of Redis's error text. */
+/** Thrown for an invalid ACL rule. The message is the final part of Redis's error reply. */
 export class AclRuleError extends Error {}
 
 export const SYNTAX = 'Syntax error';

@@ -1,9 +1,10 @@
 /**
- * A set of permissions: which commands, keys, channels and databases. Each user has one, and may have more. A user may
- * run a command if one of the selectors allows all of it.
+ * An ACL selector: a set of permitted commands, keys, channels and databases. Each user has a root selector and may
+ * have additional selectors. A user may run a command if a single selector allows the command and everything that it
+ * accesses.
  *
- * The command rules are kept in order, because later rules override earlier ones: so `text` describes the selector
- * without loss.
+ * The command rules are stored in order, because later rules override earlier ones. This allows `text` to describe the
+ * selector losslessly.
  */
 import { isAbsent } from './absent-commands.ts';
 import type { CommandCatalog, NamedCommand } from './command-catalog.ts';
@@ -11,7 +12,7 @@ import { DatabaseSet } from './database-set.ts';
 import { NamePattern } from './name-pattern.ts';
 import { AclRuleError, SYNTAX } from './rule-error.ts';
 
-/** What a command does with a key, as bits. */
+/** Bit flags for the kinds of access that a command needs to a key. */
 export const KEY_USE = { read: 1, write: 2 } as const;
 
 interface KeyPattern {
@@ -28,16 +29,19 @@ const PATTERN_AFTER_ALL_CHANNELS =
 const FIRST_ARG_OF_SUBCOMMAND = 'Allowing first-arg of a subcommand is not supported';
 
 /**
- * These bytes separate the words of a user's text, or end it. The class \s would also reject bytes of UTF-8 letters.
+ * The bytes that separate or terminate the words of a user's rule string. \s is not used because it would also match
+ * bytes of multi-byte UTF-8 characters.
  */
 const SEPARATOR = /[ \t-\r\0]/;
 
-/** Returns true if `latin1` can be written into a user's text without becoming several words. */
+/** Returns true if `latin1` contains no separator, so that it remains a single word in a user's rule string. */
 export function isOneWord(latin1: string): boolean {
   return !SEPARATOR.test(latin1);
 }
 
-/** What one list of ACL rules allows. A new one allows no commands and no keys, in all databases. */
+/**
+ * The permissions granted by one list of ACL rules. A new selector allows all databases, but no commands and no keys.
+ */
 export class Selector {
   databases: DatabaseSet;
   private readonly catalog: CommandCatalog;
@@ -52,7 +56,7 @@ export class Selector {
   private keyPatterns: KeyPattern[] = [];
   private allChannels: boolean;
   private channelPatterns: NamePattern[] = [];
-  /** True if `rules` start from all commands, false if they start from none. */
+  /** True if `rules` are applied on top of +@all, false if on top of -@all. */
   private beginsWithAll = false;
   private rules: string[] = [];
 
@@ -89,16 +93,16 @@ export class Selector {
   }
 
   /**
-   * Returns true if the command is allowed with this first argument, although it is not in general. `firstArg` is in
-   * lower case.
+   * Returns true if a first-argument rule such as `+select|0` allows this otherwise denied command. `firstArg` must be
+   * in lower case.
    */
   allowsFirstArg(id: number, firstArg: string): boolean {
     return this.firstArgs.get(id)?.includes(firstArg) === true;
   }
 
   /**
-   * Checks the key's name only; DerivedKeys.allows makes the whole decision. `use` has the bits of KEY_USE that the
-   * command needs.
+   * Matches the key name against the key patterns. `use` is the KEY_USE mask that the command needs. For a complete
+   * permission check, which also handles derived keys, call DerivedKeys.allows.
    */
   allowsKey(buf: Buffer, start: number, end: number, use: number): boolean {
     if (this.allKeys) return true;
@@ -110,14 +114,17 @@ export class Selector {
     return false;
   }
 
-  /** Returns true if the pattern `*` allows these bits of KEY_USE, as `~*` or `%R~*` do. */
+  /**
+   * Returns true if the selector grants the KEY_USE mask `use` on all keys through the pattern `*`, as `~*` or `%R~*`
+   * do.
+   */
   allowsEveryKey(use: number): boolean {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && one.pattern.text === '*');
   }
 
   /**
-   * Returns true if one pattern allows these bits of KEY_USE for all keys that begin with `prefix` (latin1). It must be
-   * plain text and a final `*`.
+   * Returns true if a single pattern grants the KEY_USE mask `use` on all keys that begin with `prefix` (latin1). Only
+   * patterns that consist of literal text and a trailing `*` are considered.
    */
   allowsPrefix(prefix: string, use: number): boolean {
     const covers = (text: string): boolean => /^[^*?[\\]*\*$/.test(text) && prefix.startsWith(text.slice(0, -1));
@@ -129,8 +136,8 @@ export class Selector {
   }
 
   /**
-   * Checks a channel. If `isPattern` is set, the client subscribes to a pattern, which must equal one of the allowed
-   * patterns.
+   * Returns true if the channel buf[start, end) is allowed. If `isPattern` is set, the bytes are a subscription
+   * pattern, which must be identical to one of the allowed patterns.
    */
   allowsChannel(buf: Buffer, start: number, end: number, isPattern: boolean): boolean {
     if (this.allChannels) return true;
@@ -139,7 +146,7 @@ export class Selector {
     return this.channelPatterns.some(({ text }) => text === wanted);
   }
 
-  /** Applies one rule of ACL SETUSER. Throws AclRuleError and changes nothing if that is not possible. */
+  /** Applies one rule of ACL SETUSER. If the rule is invalid, throws AclRuleError and changes nothing. */
   apply(rule: string): void {
     const word = rule.toLowerCase();
     const databases = this.databases.after(word);
@@ -215,7 +222,10 @@ export class Selector {
     this.firstArgs.delete(id);
   }
 
-  /** Replaces older rules about the same command or category, and about its subcommands. */
+  /**
+   * Appends a rule to `rules`, and removes earlier rules for the same command or category or for the command's
+   * subcommands.
+   */
   private recordRule(name: string, on: boolean): void {
     this.rules = this.rules.filter((rule) => rule.slice(1) !== name && !rule.startsWith(`${name}|`, 1));
     this.rules.push(`${on ? '+' : '-'}${name}`);
@@ -262,7 +272,7 @@ export class Selector {
     if (this.allKeys) return '~*';
     return this.keyPatterns
       .map(({ pattern, use }) => {
-        // `~*` would be read as allkeys, after which no other pattern is valid.
+        // Write `%RW~*` instead of `~*`, which would be parsed as allkeys and make any following pattern invalid.
         const prefix = pattern.text === '*' && PREFIXES[use] === '' ? '%RW' : PREFIXES[use];
         return `${prefix}~${pattern.text}`;
       })
@@ -274,7 +284,7 @@ export class Selector {
   }
 
   /**
-   * The rules that turn a new selector into this one, as in ACL LIST. It omits `alldbs`, which Redis could not read.
+   * The rule string that recreates this selector, as in ACL LIST. `alldbs` is omitted because Redis cannot parse it.
    */
   get text(): string {
     const { keyText, channelText, databases, commandText } = this;

@@ -1,4 +1,4 @@
-/** A user can be switched off, and has passwords and one or more selectors. */
+/** An ACL user: an enabled flag, passwords, and one or more selectors. */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
@@ -11,11 +11,11 @@ const EARLY_PARENTHESIS = "A rule inside a selector cannot end with ')'. In a pa
 const HASH = /^[0-9a-f]{64}$/;
 const HIDDEN = '(redacted)';
 
-/** Why rules cannot be applied, in Redis's words. */
+/** The reason why ACL rules cannot be applied, in Redis's wording. */
 export interface RuleError {
   /**
-   * The rule that failed, with its password hidden. It is null if the error concerns no single rule, and then `message`
-   * says it all.
+   * The rule that failed, with any password redacted. Null if the error does not concern a single rule; `message` is
+   * then the complete error.
    */
   readonly rule: string | null;
   readonly message: string;
@@ -24,27 +24,32 @@ export interface RuleError {
 /** An ACL user on the heap of one thread. Users (users.ts) keeps the copies of all threads in sync. */
 export class User {
   readonly name: string;
-  /** Identifies the user in shared memory. A user with the name of a deleted one gets a new number. */
+  /**
+   * The id of the user in shared memory. A user that is deleted and recreated under the same name gets a new number.
+   */
   readonly number: number;
   isOn = false;
   /** True if any password is accepted. */
   hasNoPassword = false;
-  /** True if Redis's RESTORE would check the payloads of this user completely. Skein always does. */
+  /**
+   * The sanitize-payload flag, which makes Redis fully validate this user's RESTORE payloads. Skein always validates
+   * them.
+   */
   sanitizesPayloads = true;
   /** The SHA-256 hashes of the passwords, in hexadecimal. */
   passwords: readonly string[] = [];
-  /** The first one is the user's own. */
+  /** The root selector, followed by any additional selectors. */
   selectors: readonly Selector[];
   /** True if every command, key, channel and database is allowed, so nothing needs to be checked. */
   isUnrestricted = false;
-  /** All users of a thread share it. */
+  /** The permission checker for derived keys, shared by all users of a thread. */
   readonly derivedKeys: DerivedKeys;
   private readonly catalog: CommandCatalog;
   private readonly databaseCount: number;
 
   /**
-   * Creates a user that is switched off and has no rights. `allChannels` is the setting acl-pubsub-default,
-   * `databaseCount` the number of the server's databases.
+   * Creates a disabled user without permissions. `allChannels` is true if acl-pubsub-default is allchannels.
+   * `databaseCount` is the number of databases of the server.
    */
   constructor(
     name: string,
@@ -63,8 +68,8 @@ export class User {
   }
 
   /**
-   * Applies the rules of ACL SETUSER in order. If one cannot be applied, the user is half changed: so apply new rules
-   * to a copy. `allChannels` means the same as in the constructor.
+   * Applies the rules of ACL SETUSER in order. Returns null, or the first error. After an error the user is partially
+   * modified, so apply unvalidated rules to a copy. `allChannels` is true if acl-pubsub-default is allchannels.
    */
   apply(rules: readonly string[], allChannels: boolean): RuleError | null {
     const joined = joinSelectors(rules);
@@ -81,13 +86,13 @@ export class User {
     return null;
   }
 
-  /** Makes this user the one that `text` describes. */
+  /** Resets this user and applies the rule string `text`, as produced by the `text` getter. Throws if it is invalid. */
   replace(text: string): void {
     const errorText = this.apply(['reset', ...text.split(' ')], false);
     if (errorText !== null) throw new Error(`the description of user ${this.name} is not valid: ${errorText.message}`);
   }
 
-  /** Takes away all rights and passwords, as when the user is deleted. */
+  /** Removes all permissions and passwords, for example when the user is deleted. */
   revokeAll(): void {
     this.apply(['reset'], false);
   }
@@ -123,7 +128,8 @@ export class User {
   private addSelector(rule: string, allChannels: boolean): void {
     const selector = this.newSelector(allChannels);
     for (const one of rule.slice(1, -1).split(' ').filter(Boolean)) {
-      // Whoever reads the user's text would take this parenthesis for the end of the selector.
+      // Reject a trailing ')', because it would be parsed as the end of the selector when the user's rule string is
+      // read back.
       if (one.endsWith(')')) throw new AclRuleError(EARLY_PARENTHESIS);
       selector.apply(one);
     }
@@ -149,7 +155,10 @@ export class User {
     return fits;
   }
 
-  /** Returns true if some selector lets the user read this key of database `db` (-1: of any), with whatever command. */
+  /**
+   * Returns true if any selector lets the user read `key` in database `db` (-1 skips the database check). Command
+   * permissions are not considered.
+   */
   mayReadKey(key: Buffer, db: number): boolean {
     return this.selectors.some(
       (selector) =>
@@ -163,7 +172,7 @@ export class User {
     return [this.isOn ? 'on' : 'off', ...(this.hasNoPassword ? ['nopass'] : []), payloads];
   }
 
-  /** The rules that turn a new user into this one, as in ACL LIST. */
+  /** The rule string that recreates this user, as in ACL LIST. */
   get text(): string {
     const hashes = this.passwords.map((hash) => `#${hash}`);
     return [...this.flags, ...hashes, this.rightsText].join(' ');
@@ -176,8 +185,8 @@ export class User {
   }
 
   /**
-   * Returns an unlisted user of this name with the rights of a `rightsText`. It has no rights if this server cannot
-   * read the text.
+   * Returns an unregistered user with this user's name and the permissions in `text` (a `rightsText` value). If this
+   * server cannot parse `text`, the returned user has no permissions.
    */
   withRights(text: string): User {
     const user = new User(this.name, this.number, this.catalog, false, this.derivedKeys, this.databaseCount);
@@ -195,8 +204,8 @@ function hashOf(rule: string): string {
 }
 
 /**
- * Joins the words of each selector, such as `(+get ~a)`, which come as several arguments. Returns an error text if a
- * parenthesis stays open.
+ * Merges the arguments that form one selector, such as `(+get` and `~a)`, into a single rule. Returns an error message
+ * if a parenthesis is not closed.
  */
 function joinSelectors(rules: readonly string[]): string[] | string {
   const joined: string[] = [];

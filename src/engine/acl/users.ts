@@ -1,16 +1,17 @@
 /**
- * The users of the server, known to all threads: a log in shared memory (native-free-shm/sync/shared-record-log.ts),
- * and in each thread an index of its records. A thread makes the User of a record only when it needs it, because that
- * takes ten times the memory.
+ * The server's ACL users, shared by all threads. They are stored in a log in shared memory
+ * (native-free-shm/sync/shared-record-log.ts), and each thread keeps an index of the log's records. A thread creates a
+ * User object only on demand, because the object takes ten times as much memory.
  *
- *   control   Int32: the words of the log, then the newest number of a user
+ *   control   Int32: the control words of the log, then the most recently assigned user number
  *   log       a record for each change:  set: name, BODY | deleted: name | history: the pattern of a history rule
  *
- * Invariant 1: `announce` runs after each change and before the command that made it is answered. Each thread then
- *              calls `sync` before its next command.
- * Invariant 2: a thread has one object for a user as long as anything refers to it. The object follows each change, and
- *              a deleted user has no rights. So a session that refers to its user always has the present rights.
- * Invariant 3: records are read only under the lock of the log, because another thread may write the log anew.
+ * Invariant 1: `announce` runs after each change, before the command that made the change replies. Each thread then
+ * calls `sync` before its next command.
+ * Invariant 2: a thread has a single object for a user as long as that object is referenced. The object is updated on
+ * each change, and loses all permissions when the user is deleted. A session that references its user therefore always
+ * sees the current permissions.
+ * Invariant 3: records are read only under the lock of the log, because another thread may rewrite the log.
  */
 
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
@@ -26,18 +27,18 @@ const NEWEST_NUMBER = RECORD_LOG_WORDS;
 const CONTROL_WORDS = 16;
 const RECORD = { set: 1, deleted: 2, history: 3 } as const;
 /**
- * Offsets in the body of a user's record: its number (Int32), the length of its text (Int32), its size on a heap
- * (Float64), its text.
+ * Byte offsets in the body of a user record: user number (Int32), length of the rule string (Int32), estimated heap
+ * size (Float64), rule string.
  */
 const BODY = { number: 0, textBytes: 4, heapBytes: 8, text: 16 } as const;
 
 export const DEFAULT_USER = 'default';
 const DEFAULT_NUMBER = 0;
 const SERVER_NUMBER = -1;
-/** Everything is allowed without a password, until settings or commands say otherwise. */
+/** Rules that allow everything without a password. The default user has them until settings or commands change it. */
 export const OPEN_TO_ALL: readonly string[] = ['on', 'nopass', '~*', '&*', '+@all'];
 const NO_CAPACITY: RuleError = { rule: null, message: 'There is no room for more users' };
-/** Every thread keeps the patterns of removed history rules, too. */
+/** Limits the history patterns, which accumulate because every thread also retains the patterns of removed rules. */
 const MAX_HISTORY_PATTERNS = 4096;
 const TOO_MANY_PATTERNS: RuleError = {
   rule: null,
@@ -47,8 +48,8 @@ const BAD_NAME: RuleError = { rule: null, message: "Usernames can't contain spac
 const EMPTY_NAME: RuleError = { rule: null, message: "Usernames can't be empty" };
 
 /**
- * A thread may need all users on its heap. These are estimates for a user, and for each of its rules and listed
- * databases besides the text.
+ * Estimated heap sizes of a User object, and of each of its rules and listed databases (excluding the string itself).
+ * They are used to limit the users, because a thread may need all of them on its heap.
  */
 const USER_HEAP_BYTES = 2048;
 const RULE_HEAP_BYTES = 512;
@@ -65,14 +66,14 @@ export interface UserLine {
 }
 
 /**
- * Returns the rules that make `password` (the setting requirepass) the only password of a user. With '' the user needs
- * none.
+ * Returns the rules that make `password` (the requirepass setting) a user's only password. For '', the rules require no
+ * password.
  */
 export function passwordRules(password: string): string[] {
   return password === '' ? ['nopass'] : ['resetpass', `>${password}`];
 }
 
-/** A user as it is listed. It does not follow later changes. */
+/** The fields of a user that are needed for listing it. This is a snapshot that does not reflect later changes. */
 export type ListedUser = Pick<User, 'name' | 'number' | 'text'>;
 
 /** Allocates the shared memory for the users. `logBytes` is the capacity of the log of changes. */
@@ -87,26 +88,33 @@ export interface UsersDeps {
   databaseCount: number;
   /** Returns true if new users may use all channels (the setting acl-pubsub-default). */
   opensChannels: () => boolean;
-  /** Tells all threads that rights have changed. */
+  /** Notifies all threads that permissions have changed. */
   announce: () => void;
 }
 
-/** A thread's view of all users. Changes go through the shared log, and `sync` reads those of other threads. */
+/**
+ * A thread's view of all users. Changes are written to the shared log, and `sync` applies the changes of other threads.
+ */
 export class Users {
-  /** The user of connections that have not authenticated as another one. It cannot be deleted. */
+  /** The user of connections that have not authenticated as another user. It cannot be deleted. */
   readonly default: User;
-  /** The server itself, when it runs recorded commands. It may do everything, and no client can be this user. */
+  /**
+   * The internal user under which the server replays records. It is unrestricted, and no client can authenticate as it.
+   */
   readonly server: User;
   private readonly deps: UsersDeps;
   private readonly words: Int32Array;
   private readonly log: SharedRecordLog;
   private readonly derivedKeys = new DerivedKeys();
-  /** The offset in the log of the body of each user's newest record. The default user has none until it is changed. */
+  /**
+   * Maps each user name to the log offset of the body of its latest record. The default user has no record until it is
+   * changed.
+   */
   private readonly bodies = new Map<string, number>();
   private readonly names = new Map<number, string>();
-  /** The objects that this thread has made, by number. */
+  /** The User objects that this thread has created, by user number. */
   private readonly objects = new Map<number, WeakRef<User>>();
-  /** The heap memory that the objects of all users would take. */
+  /** The estimated heap size if a User object existed for every user. */
   private heapBytes = 0;
 
   constructor(deps: UsersDeps) {
@@ -135,7 +143,7 @@ export class Users {
 
   // ---- reading
 
-  /** Reads the changes of other threads. Without one it costs a comparison. */
+  /** Applies the changes made by other threads. If there are none, it costs one comparison. */
   sync(): void {
     this.log.sync();
   }
@@ -151,7 +159,7 @@ export class Users {
     const name = this.names.get(number);
     if (name === undefined) return null;
     const user = this.objects.get(number)?.deref() ?? this.find(name);
-    // Another user may have got the name since the last `sync`.
+    // Compare the number, because the name may have been reassigned to a new user since the last `sync`.
     return user?.number === number ? user : null;
   }
 
@@ -207,15 +215,15 @@ export class Users {
   }
 
   /**
-   * Returns true if the users still fit into their share of the heap with this one. A change that frees memory is
-   * always possible.
+   * Returns true if all users still fit into their heap share after adding or updating this user. A change that does
+   * not increase memory usage is always allowed.
    */
   private hasCapacityFor({ name, text }: User): boolean {
     const growth = heapBytesOf(name, text) - this.sizeOf(name);
     return growth <= 0 || this.heapBytes + growth <= HEAP_SHARE.users;
   }
 
-  /** Takes note of a user's new record, whose body begins at `at`. */
+  /** Indexes a new user record whose body starts at log offset `at`, and updates the User object if one exists. */
   private enter(name: string, at: number): void {
     const number = this.bytes.readInt32LE(at + BODY.number);
     this.heapBytes -= this.sizeOf(name);
@@ -236,7 +244,10 @@ export class Users {
     this.names.delete(number);
   }
 
-  /** Forgets all users when the log begins anew. Users that it does not name again have been deleted. */
+  /**
+   * Clears the index and revokes all permissions before a rewritten log is replayed. Users that do not appear in the
+   * new log have been deleted.
+   */
   private clear(): void {
     for (const [number, object] of this.objects) {
       object.deref()?.revokeAll();
@@ -255,8 +266,8 @@ export class Users {
   }
 
   /**
-   * Returns the text that a user with the text `before`, or a new one, would have after these rules, or their error. It
-   * changes nothing.
+   * Dry run of ACL SETUSER: applies the rules to a user with the rule string `before` (a new user if undefined), and
+   * returns the resulting rule string or the error.
    */
   textAfter(before: string | undefined, { name, rules }: UserLine): string | RuleError {
     const user = this.newUser(name, -1);
@@ -267,8 +278,8 @@ export class Users {
   // ---- changes. Each returns null, or an error, in which case nothing has changed.
 
   /**
-   * Creates or changes a user (ACL SETUSER). If `isSetting` is set, the rules come from the configuration and the
-   * heap's share does not limit them.
+   * Creates or changes a user (ACL SETUSER). If `isSetting` is true, the rules come from the configuration and are
+   * exempt from the heap limit for users.
    */
   set(name: string, rules: readonly string[], isSetting = false): RuleError | null {
     return this.change(() => {
@@ -280,12 +291,12 @@ export class Users {
     });
   }
 
-  /** Deletes those of the names that exist. */
+  /** Deletes the named users. Unknown names are ignored. */
   delete(names: readonly string[]): RuleError | null {
     return this.change(() => names.filter((name) => this.bodies.has(name)).map(deletion));
   }
 
-  /** Replaces all users (ACL LOAD). Those that exist already keep their connections. */
+  /** Replaces all users (ACL LOAD). Users that exist both before and after keep their connections. */
   replaceAll(lines: readonly UserLine[]): RuleError | null {
     return this.change(() => {
       const names = new Set(lines.map(({ name }) => name));
@@ -302,8 +313,8 @@ export class Users {
   }
 
   /**
-   * Gives histories the rights of their keys. Call it with the text of the setting history-rule, before the rules take
-   * effect.
+   * Registers the patterns of history rules in all threads, so that history keys require the permissions of their
+   * source keys. Call it with the value of the history-rule setting before those rules take effect.
    */
   protectHistories(rules: string): RuleError | null {
     const patterns = rules.split(' ').filter((word, i) => i % 2 === 0 && word !== '');

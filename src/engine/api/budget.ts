@@ -1,12 +1,12 @@
 /**
- * What one command, or one step of background work, may use (rule "one budget"). Only the engine makes budgets.
- * Handlers draw from `ctx.budget` wherever their arguments can multiply work or memory, and a method throws a
- * CommandError before a limit is passed.
+ * Resource limits for one command or one step of background work (rule "one budget"). Only the engine creates budgets.
+ * Handlers charge `ctx.budget` wherever their arguments can multiply work or memory, and the budget throws a
+ * CommandError before a limit is exceeded.
  *
- *   work     for each step; a command without steps is one step. A unit is the time to skip one byte, a few nanoseconds
- *   heap     for the whole command. The commands in steps of a thread share theirs, because they run side by side
- *   reply    what the output limit of the client leaves
- *   shards   maxmemory, the memory rules, and the limit of the container
+ *   work     per step; a command without steps is one step. One unit is the time to scan one byte, a few nanoseconds
+ *   heap     per command. The stepped commands of a thread share one limit, because they run concurrently
+ *   reply    the space remaining under the client's output buffer limit
+ *   shards   maxmemory, the memory rules, and the container's memory limit
  */
 import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts';
 import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
@@ -16,15 +16,18 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { CommandError } from './command-error.ts';
 import { ERR } from './errors.ts';
 
-/** Each step may do this much work, and more for the bytes that it has to read. */
+/** The base work allowance of each step. The allowance grows with the number of bytes that the step has to read. */
 export const FREE_WORK = 2 ** 25;
 const WORK_PER_BYTE = 32;
-/** The first bytes allow more, so that a filter with a few conditions can visit a million values of one digit. */
+/**
+ * The first FIRST_BYTES bytes read earn a higher work allowance, so that a filter with a few conditions can visit a
+ * million single-digit values.
+ */
 const FIRST_BYTES = 2 ** 21;
 const WORK_PER_FIRST_BYTE = 160;
-/** A step that can end should do so after this much work, which takes some tenths of a millisecond. */
+/** A step that is able to yield should do so after this much work, which takes a few tenths of a millisecond. */
 export const WORK_PER_STEP = 2 ** 17;
-/** A smaller value evicts little, so it is taken under any limit, as in Redis. */
+/** Values up to this size are accepted under any memory limit, as in Redis, because they cause little eviction. */
 export const MIN_REFUSED_VALUE_BYTES = 2 ** 20;
 
 export const TOO_MUCH_WORK = 'ERR the command needs too much work for its arguments and data';
@@ -32,22 +35,28 @@ export const TOO_MUCH_HEAP = 'OOM the command needs more memory than the heap li
 export const RECORD_EXCEEDS_HEAP = 'OOM the write needs a larger JavaScript heap: raise --max-old-space-size';
 export const NEVER_FITS = 'OOM the value is too large for the limit of memory';
 
-/** Whether data that the server derives from keys can grow: yes, after evictions that are under way, or not at all. */
+/**
+ * Whether memory is available for data that the server derives from keys: immediately, after the evictions in progress,
+ * or not at all.
+ */
 export type Room = 'now' | 'soon' | 'none';
 
-/** The limits of the memory of the shards. `rule` is the index of a memory rule, or negative for keys without one. */
+/** The memory limits of the shards. `rule` is the index of a memory rule, or negative for keys that match no rule. */
 export interface ShardLimits {
-  /** Returns the size of the largest value that can stay under all limits that apply, or Infinity. */
+  /** Returns the size in bytes of the largest value that fits under all applicable limits, or Infinity. */
   maxBytesOf(rule: number): number;
   roomFor(rule: number): Room;
 }
 
 export const NO_SHARD_LIMITS: ShardLimits = { maxBytesOf: () => Number.POSITIVE_INFINITY, roomFor: () => 'now' };
 
-/** The work or the heap of a budget is used up. */
+/** Thrown when the work or heap limit of a budget is exceeded. */
 export class BudgetError extends CommandError {}
 
-/** The client's connection is closed, as it is after any reply beyond its limit (rule "a reply stops at its limit"). */
+/**
+ * Thrown when a reply would exceed the client's output limit. The connection is then closed, as for any oversized reply
+ * (rule "a reply stops at its limit").
+ */
 class ReplyLimitError extends CommandError {
   private readonly bytes: number;
 
@@ -61,42 +70,49 @@ class ReplyLimitError extends CommandError {
   }
 }
 
-/** What the commands in steps of this thread keep in its heap. */
+/** The combined heap usage of this thread's stepped commands. */
 const steppedHeap = new HeapBudget(HEAP_SHARE.request);
-/** One of them leaves the rest to the others. */
+/** The fraction of `steppedHeap` that a single command may use, so that some remains for other commands. */
 const MAX_OWN_SHARE = 0.75;
-/** A command asks the system for memory each time that its part of the heap has grown by this much. */
+/** A command checks the available system memory each time its heap usage has grown by this many bytes. */
 const GRANT_BYTES = 16 * 2 ** 20;
 
 /**
- * `record` has succeeded before, and must not fail because the pieces of its data lie differently here. Its only limit
- * is the heap, which can be smaller than the heap of its writer.
+ * `onePiece` is for a command that runs to completion, and `steps` for a stepped command. `record` is for replaying a
+ * record: the command has already succeeded once, and must not fail because its data is laid out differently here. Its
+ * only limit is the heap, which can be smaller than that of the server that wrote the record.
  */
 export type BudgetKind = 'onePiece' | 'steps' | 'record';
 
-/** The account of one command or step. A budget of kind `record` has no limits for the shards and the reply. */
+/** Tracks the resource usage of one command or step. A budget of kind `record` has no shard memory or reply limits. */
 export class Budget {
-  /** The work of the present step. */
+  /** The work units spent in the current step. */
   work = 0;
   heapBytes = 0;
   readonly maxReplyBytes: number;
-  /** It is called about once for each WORK_PER_STEP of a long step, and may throw to end the command. */
+  /**
+   * Optional callback, invoked about once per WORK_PER_STEP units during a long step. It may throw to abort the
+   * command.
+   */
   watch: (() => void) | null = null;
   private readonly kind: BudgetKind;
   private readonly limits: ShardLimits;
-  /** `hold` asks the system when `heapBytes` passes this. */
+  /** `hold` checks the available system memory when `heapBytes` exceeds this threshold. */
   private grantedBytes = GRANT_BYTES;
   private maxWork = FREE_WORK;
-  /** `spend` looks at the limit and calls `watch` when the work passes this. */
+  /** `spend` checks the work limit and calls `watch` when `work` exceeds this threshold. */
   private nextLook = WORK_PER_STEP;
-  /** The part of `work` that other budgets have paid (`apart`). */
+  /** The portion of `work` that was charged to separate budgets (`runWithOwnBudget`) and is exempt from `maxWork`. */
   private workApart = 0;
   private readBytes = 0;
-  /** What this step has read. Most read one value, and need no set. */
+  /**
+   * The ids already passed to `allowFor` in this step. Most steps read a single value, so the first id is stored
+   * without allocating a Set.
+   */
   private firstId = Number.NaN;
   private otherIds: Set<number> | null = null;
 
-  /** The first step may do more work for `argumentBytes`. */
+  /** `argumentBytes`, the size of the command's arguments, increases the work allowance of the first step. */
   constructor(kind: BudgetKind, limits: ShardLimits, argumentBytes = 0, maxReplyBytes = Number.POSITIVE_INFINITY) {
     this.kind = kind;
     this.limits = kind === 'record' ? NO_SHARD_LIMITS : limits;
@@ -106,7 +122,10 @@ export class Budget {
 
   // ---- work
 
-  /** Counts work, before or right after it is done. Throws BudgetError if the step has done too much. */
+  /**
+   * Charges `work` units, before or immediately after the work is done. Throws BudgetError if the step exceeds its
+   * allowance.
+   */
   spend(work: number): void {
     this.work += work;
     if (this.work > this.nextLook) this.look();
@@ -119,8 +138,8 @@ export class Budget {
   }
 
   /**
-   * Allows more work for a value of this length. `id` stands for the value, such as the hash of its key: naming it
-   * again allows no more.
+   * Increases the step's work allowance for reading a value of `bytes` bytes. `id` identifies the value (for example
+   * the hash of its key); repeated calls with the same id have no effect.
    */
   allowFor(id: number, bytes: number): void {
     if (id === this.firstId || this.otherIds?.has(id) === true) return;
@@ -135,21 +154,21 @@ export class Budget {
     this.readBytes += bytes;
   }
 
-  /** Counts more work, and returns true if the step should end now. It does not throw. */
+  /** Charges `work` units and returns true if the step should now yield. Never throws. */
   needsPause(work = 0): boolean {
     this.work += work;
     return this.work >= WORK_PER_STEP;
   }
 
   /**
-   * Runs work that is done for everybody, such as indexing a key, with a budget of its own. Its outcome lasts, so it
-   * must not depend on the command that happens to do it. It counts for the length of this step, and a step that has
-   * done FREE_WORK of it gets a BudgetError instead.
+   * Runs work that benefits all clients, such as indexing a key, under a separate budget. The result persists, so it
+   * must not depend on which command happens to trigger the work. The work still counts towards the length of this
+   * step. Throws BudgetError without calling `run` if the step has already done more than FREE_WORK of such work.
    */
   apart<Result>(run: (budget: Budget) => Result): Result {
     if (this.kind !== 'record' && this.workApart > FREE_WORK) throw new BudgetError(TOO_MUCH_WORK);
     const budget = new Budget('onePiece', this.limits);
-    // A temporary shortage of the system must not decide a lasting outcome either.
+    // Disable the system memory check: a temporary shortage must not affect a persistent result either.
     budget.grantedBytes = Number.POSITIVE_INFINITY;
     try {
       return run(budget);
@@ -159,7 +178,7 @@ export class Budget {
     }
   }
 
-  /** Whoever runs the steps calls this after each. */
+  /** Resets the work accounting. The code that runs the steps calls this after each step. */
   endStep(): void {
     this.work = this.workApart = this.readBytes = 0;
     this.maxWork = FREE_WORK;
@@ -171,8 +190,8 @@ export class Budget {
   // ---- memory
 
   /**
-   * Counts bytes of the heap before the command keeps them (rule "reserve before the heap grows"). Throws BudgetError
-   * if the heap or the system has too few.
+   * Reserves `bytes` of heap before the command allocates them (rule "reserve before the heap grows"). Throws
+   * BudgetError if the heap limit would be exceeded or the system is short of memory.
    */
   hold(bytes: number): void {
     const ownBytes = this.heapBytes + bytes;
@@ -190,28 +209,32 @@ export class Budget {
     this.release(-bytes);
   }
 
-  /** Takes back a `hold` whose memory is garbage now. The engine releases the rest when the command ends. */
+  /**
+   * Releases bytes reserved with `hold` once the memory is no longer referenced. The engine releases the remainder when
+   * the command finishes.
+   */
   release(bytes: number): void {
     this.heapBytes -= bytes;
     if (this.kind === 'steps') steppedHeap.usedBytes -= bytes;
   }
 
-  /** Releases all that was held since `heapBytes` had this value. */
+  /** Releases everything reserved since `this.heapBytes` had the given value. */
   releaseTo(heapBytes: number): void {
     this.release(this.heapBytes - heapBytes);
   }
 
   /**
-   * Call it before building this many bytes of the reply outside the reply buffer. Throws a CommandError if the client
-   * cannot get them.
+   * Throws a CommandError if a reply of `bytes` bytes would exceed the client's output limit. Call it before building
+   * that much of a reply outside the reply buffer.
    */
   checkReply(bytes: number): void {
     if (bytes > this.maxReplyBytes) throw new ReplyLimitError(bytes);
   }
 
   /**
-   * Call it before the key of the last look-up, in `ks`, grows to `bytes` by more than its arguments. Throws a
-   * CommandError if that can never fit: the server would evict all other keys, and then this one.
+   * Throws a CommandError if a value of `bytes` bytes can never fit under the memory limits, in which case the server
+   * would evict all other keys and then this key. Call it before the key last looked up in `ks` grows by more than the
+   * size of the command's arguments.
    */
   checkValue(ks: Keyspace, bytes: number): void {
     if (bytes > MIN_REFUSED_VALUE_BYTES && bytes > this.maxValueBytes(ks)) throw new CommandError(NEVER_FITS);
@@ -223,7 +246,8 @@ export class Budget {
   }
 
   /**
-   * Returns whether data that is derived from the keys of a memory rule can grow. A negative `rule` stands for none.
+   * Returns whether memory is available for data derived from the keys of memory rule `rule` (negative for keys that
+   * match no rule).
    */
   roomFor(rule: number): Room {
     return this.limits.roomFor(rule);

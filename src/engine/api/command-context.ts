@@ -1,14 +1,14 @@
 /**
- * What a data handler works with: it finds keys, reports changed keys and names effects. Each thread reuses its object
- * for every operation.
+ * The context of a data handler, through which the handler looks up keys, reports modified keys and emits effects. Each
+ * thread reuses its instance for every operation.
  *
  *   begin ─► the handler runs ─► stageEffects ─┬─► publish ─► the caller releases the latches
  *                 ▲                            │
  *                 └─── beginNextOfBatch ◄──────┘   EXEC and scripts: the next command of the same operation
  *
- * Invariant 1: while a handler runs, this thread has the latches of all shards in `held`.
+ * Invariant 1: while a handler runs, this thread holds the latches of all shards in `held`.
  * Invariant 2: the records of an operation become visible together, after all of them are written
- *              (rule "closed records").
+ * (rule "closed records").
  */
 
 import { newArray } from '../../../native-free-shm/system-room.ts';
@@ -41,7 +41,7 @@ import type { ReadView } from './session/read-view.ts';
 import type { Session } from './session/session.ts';
 import type { CommandInfo } from './spec/command-info.ts';
 
-// The compiler turns constants of this module into immediates.
+// Copied to module-local constants, which V8 compiles to immediate operands.
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const DURABILITY_VERSION = PROCESS.durabilityRules;
@@ -52,56 +52,69 @@ export interface CommandContextDeps {
   spaces: readonly Keyspace[];
   shardOfSlot: Uint8Array;
   settings: CommandSettings;
-  /** The sinks that get the records of changes. Without any, nothing is recorded. */
+  /** The sinks that receive the records of changes. If there are none, nothing is recorded. */
   sinks?: readonly RecordSink[];
-  /** The sink that also gets the records while the stream of changes has readers. */
+  /** An additional sink that receives the records only while the change stream has readers. */
   stream?: StreamSink;
   /** This thread's counters. */
   counters: Float64Array;
   args: Args;
   reply: ReplyWriter;
   random32: () => number;
-  /** The list of another context of this thread, whose operation then also reports the keys that this one changes. */
+  /**
+   * The modified-key list of another context of this thread, to share with this context. The other context's operation
+   * then also reports the keys that this context changes.
+   */
   modified?: ModifiedKeys;
-  /** The key changes of another context of this thread, if the two share them. */
+  /** The KeyChanges of another context of this thread, if the two contexts share it. */
   keyChanges?: KeyChanges;
 }
 
 /**
- * Is notified of changes, under the latches of the operation. No method may wait (rule "nothing fails under a latch").
+ * Receives notifications of changes while the operation's latches are held. No method may block
+ * (rule "nothing fails under a latch").
  */
 export interface ChangeListeners {
-  /** Reports that a database of a held shard is about to be emptied. */
+  /** Called before a database of a latched shard is flushed. */
   flushing(ctx: CommandContext, ks: Keyspace, db: number): void;
-  /** Reports that two databases of a held shard are about to be swapped. `b` may be a hidden one. */
+  /**
+   * Called before two databases of a latched shard are swapped. `b` may be a hidden database that clients cannot
+   * select.
+   */
   swapping(ctx: CommandContext, ks: Keyspace, a: number, b: number): void;
-  /** Reports that a command wanted to read key argument `arg`, which does not exist. */
+  /** Called when a command reads key argument `arg` and the key does not exist. */
   missed(ctx: CommandContext, ks: Keyspace, arg: number): void;
   /**
-   * Reports that the records of the operation are published, and `ctx.modified` has keys. Keys that are added during
-   * the call are handled too.
+   * Called after the operation's records are published, if `ctx.modified` is not empty. The listener must also process
+   * keys that are added to that list during the call.
    */
   touched(ctx: CommandContext): void;
 }
 
 /**
- * Gives a data handler its keys, its time and its effects. It is valid only during an operation, while the latches of
- * `held` are taken.
+ * Provides a data handler with key lookups, the current time and effect recording. It is valid only during an
+ * operation, while the latches of the shards in `held` are held.
  */
 export class CommandContext implements RecordingOperation {
   readonly spaces: readonly Keyspace[];
   /** The shard of each hash slot. */
   readonly shardOfSlot: Uint8Array;
-  /** The outcome of a record must not depend on the settings, which may differ in a replay (see `isRecord`). */
+  /**
+   * The current settings. The outcome of a record must not depend on them, because they may differ during a replay (see
+   * `isRecord`).
+   */
   readonly settings: CommandSettings;
   readonly records: Records;
   /** This thread's counters. */
   readonly counters: Float64Array;
   private readonly random: () => number;
 
-  /** Unix ms. Constant during an operation, and never before the time of its shards (rule "time per shard"). */
+  /**
+   * The operation's time in Unix ms. It is constant during the operation, and never earlier than the time of its shards
+   * (rule "time per shard").
+   */
   nowMs = 0;
-  /** The monotonic ms of the batch, by which the age of unsynced records is measured. */
+  /** The monotonic time of the current batch in ms, used to measure the age of unsynced records. */
   monotonicMs = 0;
   db = 0;
   args: Args;
@@ -110,91 +123,122 @@ export class CommandContext implements RecordingOperation {
   ks: Keyspace;
   /** The entry that typedRead or typedWrite found, or 0 if the key does not exist. */
   entry = 0;
-  /** The number of changes by the running command. If it is 0, the command itself is not recorded. */
+  /** The number of changes made by the running command. If it is 0, the command itself is not recorded. */
   dirty = 0;
   /** CLIENT NO-TOUCH: reads do not update the access time. */
   noTouch = false;
-  /** Records of a journal are replayed; they are not commands of clients. */
+  /** True if this context replays journal records instead of running client commands. */
   replaysRecords = false;
   /**
-   * The command has already run on another server, whose data this one follows: it is not refused, and sees keys that
-   * have expired.
+   * True if the command has already run on an upstream server that this server follows. Such a command is never
+   * rejected, and it sees expired keys as still present.
    */
   obeysUpstream = false;
   /**
-   * The major version of the Redis that first ran the record, for commands whose result depends on it. It is 0 for
-   * records of Skein and Valkey, if the version is not known, and for commands of clients.
+   * The major version of the Redis server that originally ran the record, for commands whose result depends on the
+   * version. It is 0 for Skein and Valkey records, for an unknown version, and for client commands.
    */
   redisVersion = 0;
-  /** The start of the replay, in unix ms. It is the access time of everything that the records use. */
+  /**
+   * The time at which the replay started, in Unix ms. It becomes the access time of all keys that the replayed records
+   * use.
+   */
   loadedMs = 0;
-  /** The running command may change something. */
+  /** True if the running command may modify data. */
   writes = false;
-  /** The operation may have several commands (EXEC, scripts). Their records are one transaction. */
+  /** True if the operation may consist of several commands (EXEC, scripts). Their records form one transaction. */
   isBatch = false;
   /**
-   * A script runs the commands. Its flags decide whether they may run while memory is full
-   * (src/engine/dispatch/atomic/scripts.ts).
+   * True if the commands are called by a script. The script's flags then decide whether they may run when the memory
+   * limit is reached (src/engine/dispatch/atomic/scripts.ts).
    */
   inScript = false;
   /** Scripts and functions of this thread; null only in tests. */
   scripting: ScriptRuntime | null = null;
-  /** The client, for commands that always run on the thread of their client (CommandSpec.runsOnClientThread). */
+  /**
+   * The client's session. Use it only in commands that always run on their client's thread
+   * (CommandSpec.runsOnClientThread).
+   */
   session: Session | null = null;
-  /** A blocking command may block its client; false in EXEC and scripts. */
+  /** True if a blocking command may block its client. False in EXEC and scripts. */
   mayBlock = true;
-  /** The command of a blocked client runs again. It may read only keys of held shards. */
+  /**
+   * True while the command of a blocked client is being re-executed. That command may read only keys in latched shards.
+   */
   servesWaiter = false;
-  /** Long values: their bytes are copied without latches. */
+  /** Tracks the running command's large string values, whose bytes are copied while no latch is held. */
   large = new LargeValues();
-  /** The value of the running command's payload, if it was built beforehand (CommandSpec.payloadArg). */
+  /**
+   * The value decoded from the running command's payload argument, if it was built before the handler runs
+   * (CommandSpec.payloadArg).
+   */
   build: PayloadBuild | null = null;
-  /** What the running command's steps have returned, if they ran beforehand (CommandSpec.steps). */
+  /**
+   * The result of the running command's steps, if they ran before the handler (CommandSpec.steps); otherwise undefined.
+   */
   stepsResult: unknown = undefined;
-  /** During a step under a shared latch it tells whether another thread wants to hold that latch. */
+  /**
+   * Set during a step that runs under a shared latch. Returns true if another thread is waiting to acquire that latch
+   * exclusively.
+   */
   isLatchSought: (() => boolean) | null = null;
-  /** The shared words of the process, indexed by PROCESS. It is null only in tests. */
+  /** The process-wide shared state, indexed by PROCESS. Null only in tests. */
   process: Int32Array | null = null;
-  /** It is null on a server that has all its data alone, and in a context that applies records. */
+  /**
+   * Decides which commands and shards this node may serve. Null on a standalone server and in a context that applies
+   * records.
+   */
   placement: Placement | null = null;
   /**
-   * True if `placement` admits the commands of this context. Blocked clients are served by one that may use any shard.
+   * True if this context's commands go through `placement` admission, which restricts the shards they may use. False
+   * for the context that serves blocked clients, which may use any shard.
    */
   isAdmitted = false;
-  /** The Int32 words of each shard's header. SHARD.interest tells whether clients wait for keys or watch them. */
+  /**
+   * An Int32 view of each shard's header. SHARD.interest indicates whether clients are blocked on keys or watch keys in
+   * that shard.
+   */
   headerWords: readonly Int32Array[] = [];
-  /** Holds the SHARD_F64 words of each header, indexed by shard. */
+  /** A Float64 view of each shard's header (fields: SHARD_F64), indexed by shard. */
   headerTimes: readonly Float64Array[] = [];
   /** The listeners that are notified of changes, or null if no client can wait, watch or subscribe (replay, tests). */
   listeners: ChangeListeners | null = null;
   /**
-   * Bits of INTEREST and NOTIFY, read when the operation began. If it is 0, no client needs to know which keys change,
-   * so none are collected.
+   * INTEREST and NOTIFY bits, read when the operation began. If 0, no client needs to be notified of changes, so
+   * modified keys are not collected.
    */
   listening = 0;
-  /** It is set when a look-up meets a key or field that has expired (src/engine/dispatch/shared-reads.ts). */
+  /** Set when a lookup encounters an expired key or hash field (see src/engine/dispatch/shared-reads.ts). */
   hasMetExpiry = false;
-  /** Keys that clients with CLIENT TRACKING read, or null if tracking is not possible (replay, tests). */
+  /** The table of keys read by clients with CLIENT TRACKING, or null if tracking is not possible (replay, tests). */
   reads: ReadTracking | null = null;
   /** Keys that the operation has changed, if `listening` is not 0. */
   readonly modified: ModifiedKeys;
   readonly keyChanges: KeyChanges;
-  /** The same as `keyChanges` if that was on when the operation began, otherwise null. */
+  /** `keyChanges` if it was enabled when the operation began, otherwise null. */
   changes: KeyChanges | null = null;
-  /** The versions of keys. The executor sets this field. */
+  /** Tracks key versions and histories. Assigned by the executor. */
   versions: KeyVersions | null = null;
-  /** The running command has changed keys that have a history. */
+  /**
+   * True if the running command has changed keys that have a history, and the history entries have not been stored yet.
+   */
   owesHistory = false;
-  /** The running command reads this instead of the present, and `nowMs` is its time. */
+  /**
+   * If set, the running command reads from this snapshot view instead of the current data, and `nowMs` is the time of
+   * the view.
+   */
   readView: ReadView | null = null;
-  /** The limits of the memory of the shards, for budgets. */
+  /** The shards' memory limits, passed to new budgets. */
   shardLimits: ShardLimits = NO_SHARD_LIMITS;
-  /** The budget of what runs now. It is null until that asks for it, so most commands make none. */
+  /**
+   * The budget of the running command or step. It is created on first access to `budget`, so it stays null for most
+   * commands.
+   */
   openBudget: Budget | null = null;
 
   /** Durability rules of this operation (rule "durability by key"), or null if there are none. */
   rules: DurabilityRules | null = null;
-  /** PROCESS.durabilityRules when `rules` was read. */
+  /** The value of PROCESS.durabilityRules when `rules` was last read. */
   private rulesVersion = 0;
   /** The memory rules of this operation, or null if there are none. */
   memoryRules: MemoryRules | null = null;
@@ -206,7 +250,7 @@ export class CommandContext implements RecordingOperation {
   readonly held: Int32Array;
   heldCount = 0;
 
-  /** The running command has named its effects, so the command itself is not recorded. */
+  /** True if the running command has emitted explicit effects, in which case the command itself is not recorded. */
   hasExplicitEffects = false;
 
   constructor(deps: CommandContextDeps) {
@@ -229,22 +273,22 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * The access time of what the command uses, in unix ms: the current time, or the start of the replay, in which
-   * `nowMs` is 0.
+   * The access time to store for the keys that the command uses, in Unix ms: `nowMs`, or `loadedMs` during a replay
+   * (where `nowMs` is 0).
    */
   get usedMs(): number {
     return this.nowMs === 0 ? this.loadedMs : this.nowMs;
   }
 
   /**
-   * Expiry times up to this time have passed. It is 0 for a command from upstream, which may come late and be followed
-   * by PERSIST.
+   * The cutoff for expiry checks: expiry times at or before it have passed. It is 0 for a command from upstream,
+   * because that command may arrive late and be followed by a PERSIST.
    */
   get expiryMs(): number {
     return this.obeysUpstream ? 0 : this.nowMs;
   }
 
-  /** The command has succeeded before: it comes from a journal, or from upstream. */
+  /** True if the command has already succeeded once, because it comes from a journal or from upstream. */
   get isRecord(): boolean {
     return this.replaysRecords || this.obeysUpstream;
   }
@@ -255,7 +299,7 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * True if the client has connected to a port that stands for one worker. It is valid only for commands with
+   * True if the client connected through a port that is dedicated to one worker. Valid only for commands with
    * `runsOnClientThread`.
    */
   get isAtNode(): boolean {
@@ -263,25 +307,25 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * What the running command, or step of background work, may use. Code in steps keeps it, because the context serves
-   * others between them.
+   * The resource budget of the running command or background step, created on first access. Stepped code must keep its
+   * own reference, because the context runs other commands between steps.
    */
   get budget(): Budget {
     return (this.openBudget ??= this.newBudget('onePiece', this.args, this.reply));
   }
 
-  /** True if the last command has counted so much work that a pipeline should let other clients in. */
+  /** True if the last command was charged so much work that a pipeline should yield to other clients. */
   get hasWorkedLong(): boolean {
     return this.openBudget !== null && this.openBudget.work >= WORK_PER_STEP;
   }
 
-  /** Returns a budget for a command whose reply will be written at the present end of `reply`. */
+  /** Creates a budget for a command whose reply will be written at the current end of `reply`. */
   newBudget(kind: BudgetKind, { starts, ends, count }: Args, reply: ReplyWriter): Budget {
     const argumentBytes = count === 0 ? 0 : ends[count - 1] - starts[0];
     return new Budget(this.isRecord ? 'record' : kind, this.shardLimits, argumentBytes, reply.max - reply.pos);
   }
 
-  /** Starts a step of work without a client, under the latch of its shard. */
+  /** Starts a step of background work with a new budget. The caller holds the latch of the step's shard. */
   beginBackgroundStep(): void {
     this.refreshRules();
     this.openBudget = new Budget('onePiece', this.shardLimits);
@@ -292,7 +336,7 @@ export class CommandContext implements RecordingOperation {
 
   // ---- an operation and its commands
 
-  /** Starts an operation. The caller has filled `held`, `hashes` and `shardOfArg`, and has the latches. */
+  /** Starts an operation. The caller must have filled `held`, `hashes` and `shardOfArg`, and must hold the latches. */
   begin(args: Args, reply: ReplyWriter, db: number, nowMs: number, noTouch: boolean): void {
     this.args = args;
     this.reply = reply;
@@ -307,7 +351,7 @@ export class CommandContext implements RecordingOperation {
     this.refreshRules();
   }
 
-  /** Starts the next operation under the same latch. Everything else that `begin` read is still valid. */
+  /** Starts the next operation within the same latch acquisition, reusing the rest of the state that `begin` set up. */
   beginNext(args: Args): void {
     this.args = args;
     this.dirty = 0;
@@ -315,7 +359,7 @@ export class CommandContext implements RecordingOperation {
     this.openBudget = null;
   }
 
-  /** Starts the next command of the same operation. Staged records and changed keys stay. */
+  /** Starts the next command of the same operation. Staged records and modified keys are retained. */
   beginNextOfBatch(args: Args, db: number, noTouch: boolean): void {
     this.args = args;
     this.db = db;
@@ -326,19 +370,21 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Stages the command itself as a record, if it changed something and named no effects. Call it after each command.
+   * Stages the command itself as a record if it changed data and emitted no explicit effects. Call it after each
+   * command.
    */
   stageEffects(command: CommandInfo | null): void {
     this.counters[COUNTER.changes] += this.dirty;
     if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
     if (this.rules !== null) this.records.endCommand(this);
-    // History is stored now, in the order of the changes: the command may have deleted or renamed the history itself.
+    // Store the history entries after each command to keep them in the order of the changes: the command may have
+    // deleted or renamed the history key itself.
     if (this.owesHistory) this.versions!.storeHistory();
   }
 
   /**
-   * Ends the operation, once, before the latches are released: publishes the staged records as one transaction, then
-   * notifies the listeners. Returns true if something was journalled.
+   * Completes the operation: publishes the staged records as one transaction, then notifies the listeners. Call it
+   * exactly once, before the latches are released. Returns true if anything was journalled.
    */
   publish(): boolean {
     const isRecorded = this.records.publish(this);
@@ -350,7 +396,7 @@ export class CommandContext implements RecordingOperation {
     return isRecorded;
   }
 
-  /** Drops staged records and changed keys, because the operation has undone its changes. */
+  /** Discards the staged records and modified keys after the operation has rolled back its changes. */
   discardEffects(): void {
     this.records.discard();
     this.changes?.clear();
@@ -377,8 +423,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Reads the rules again if they have changed. Replies of commands that other threads ran need this too: this thread
-   * may have run none since.
+   * Reloads the durability and memory rules if they have changed. This is also needed before handling the reply of a
+   * command that another thread ran, because this thread may not have run a command since the change.
    */
   refreshRules(): void {
     const { process } = this;
@@ -387,14 +433,14 @@ export class CommandContext implements RecordingOperation {
     if (process[MEMORY_VERSION] !== this.memoryVersion) this.readMemoryRules(process);
   }
 
-  /** True if DEBUG has made RESTORE accept payloads with wrong checksums. */
+  /** True if DEBUG has disabled the checksum validation of RESTORE payloads. */
   get skipsChecksums(): boolean {
     return this.process !== null && this.process[PROCESS.checksumsSkipped] !== 0;
   }
 
   /**
-   * Returns the bits for `listening`. They are read under the latches, because clients register under them
-   * (rule "watches live in the shard").
+   * Computes the bits for `listening`. They must be read under the latches, because clients register their interest
+   * under the same latches (rule "watches live in the shard").
    */
   private interest(): number {
     const { headerWords, held } = this;
@@ -406,8 +452,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Returns true if what `begin` read of the process is still valid. An operation that began without a latch asks this
-   * once it has one.
+   * Returns true if the process-wide state that `begin` read (rules, and whether the change stream is active) is
+   * unchanged. An operation that began without a latch checks this after acquiring one.
    */
   isCurrent(): boolean {
     const process = this.process!;
@@ -419,8 +465,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Grows `hashes` and `shardOfArg` to hold `count` arguments. Their contents stay, because the command may be routed
-   * already.
+   * Grows `hashes` and `shardOfArg` to at least `count` elements. Their contents are preserved, because the command may
+   * already have been routed.
    */
   reserveForArgs(count: number): void {
     if (this.hashes.length >= count) return;
@@ -451,7 +497,7 @@ export class CommandContext implements RecordingOperation {
     return !this.isAdmitted || this.placement!.mayUse(shard);
   }
 
-  /** Returns true if this node may change a latched shard by its own decision. */
+  /** Returns true if this node may initiate changes, such as expiry, in the latched shard `shard`. */
   leads(shard: number): boolean {
     return this.placement === null || this.placement.leads(shard);
   }
@@ -463,14 +509,17 @@ export class CommandContext implements RecordingOperation {
 
   // ---- finding keys
 
-  /** Returns the keyspace of key argument `arg` in database `db`, which the handler uses or changes next. */
+  /**
+   * Returns the keyspace of key argument `arg` and makes it the current `ks`. For a write, subsequent allocations are
+   * charged to the memory rule of that key in database `db`.
+   */
   space(arg: number, db: number = this.db): Keyspace {
     this.ks = this.spaces[this.shardOfArg[arg]];
     if (this.memoryRules !== null && this.writes) this.charge(db, arg);
     return this.ks;
   }
 
-  /** Charges what the handler allocates and frees from now on to key argument `arg`, for the memory rules. */
+  /** Attributes the handler's subsequent allocations and frees to the memory rule of key argument `arg`. */
   private charge(db: number, arg: number): void {
     this.ks.accounts.charge(db, this.args.buf, this.args.starts[arg], this.args.ends[arg]);
   }
@@ -492,8 +541,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Returns the entry of key argument `arg`, or 0. Removes it if it has expired, counts a hit or miss, and updates the
-   * access time.
+   * Looks up key argument `arg` for reading. Returns its entry, or 0 if the key does not exist or has expired. Removes
+   * an expired key, counts a keyspace hit or miss, and updates the access time.
    */
   findRead(arg: number): number {
     const h = this.findWriteIn(this.db, arg);
@@ -515,7 +564,7 @@ export class CommandContext implements RecordingOperation {
     return h;
   }
 
-  /** Works like findRead for commands that write, and counts no hit or miss. */
+  /** Like findRead, but for commands that write. Does not count a keyspace hit or miss. */
   findWrite(arg: number): number {
     const h = this.findWriteIn(this.db, arg);
     if (h !== 0 && !this.noTouch) this.ks.touchWritten(h);
@@ -550,16 +599,19 @@ export class CommandContext implements RecordingOperation {
 
   // ---- reporting changes
 
-  /** Empties a database of a held shard; its memory is freed later, in steps. Returns the number of keys it had. */
+  /**
+   * Empties a database of a latched shard and returns the number of keys removed. The memory is freed later,
+   * incrementally.
+   */
   flush(ks: Keyspace, db: number): number {
     if (this.listening !== 0) this.listeners!.flushing(this, ks, db);
     return ks.flush(db);
   }
 
   /**
-   * Reports that the key in argument `arg` has changed. Every handler calls this once for each such key: without it,
-   * nothing is journalled and no client is notified. `changes` is added to rdb_changes_since_last_save. `db` is the
-   * key's database, if it is not that of the command.
+   * Reports that the key in argument `arg` was modified. Every handler must call this once per modified key; otherwise
+   * nothing is journalled and no client is notified. `changes` is added to rdb_changes_since_last_save. Pass `db` if
+   * the key is not in the command's database.
    */
   signalModified(arg: number, event: KeyEvent, changes = 1, db: number = this.db): void {
     this.dirty += changes;
@@ -569,21 +621,21 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Reports a key that is not an argument, or whose change is already counted. The shard must be held. `buf` may be a
-   * buffer of the keyspace.
+   * Like `signalModified`, but does not count a change. Use it for a key that is not an argument, or whose change is
+   * already counted. The key's shard must be latched. `buf` may be a buffer of the keyspace.
    */
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
     if (this.listening !== 0) this.modified.add(ks, db, buf, start, end, event);
   }
 
-  /** Switches events for new keys on or off (letter n of notify-keyspace-events). */
+  /** Enables or disables the `new` keyspace event (flag n of notify-keyspace-events). */
   signalNewKeys(on: boolean): void {
     const onNewKey = (ks: Keyspace, db: number, h: number): void => this.signalNewKey(ks, db, h);
     for (const ks of this.spaces) ks.onNewKey = on ? onNewKey : null;
   }
 
   private signalNewKey(ks: Keyspace, db: number, h: number): void {
-    // Keys that are loaded are not new.
+    // Do not emit the event for keys that are being loaded.
     if (db >= ks.databases) return;
     if (this.process !== null && (this.process[PROCESS.state] & STATE.loading) !== 0) return;
     // Keys from another node are created outside this context's operations, and that node has emitted the event.
@@ -604,35 +656,34 @@ export class CommandContext implements RecordingOperation {
   // ---- effects: records that replace the command
 
   /**
-   * Returns true if changes of key argument `arg` are recorded. If they are not, the handler can save the work of
-   * building an effect.
+   * Returns true if any sink records changes to key argument `arg`. If not, the handler can skip building an effect.
    */
   isRecorded(arg: number): boolean {
     return this.records.isWanted(this.shardOfArg[arg]);
   }
 
   /**
-   * Starts an effect of `argc` arguments on key argument `arg`; the handler writes exactly that many. It is recorded
-   * instead of the command.
+   * Starts an effect on key argument `arg`, which is recorded instead of the command. The handler must write exactly
+   * `argc` arguments to the returned writer.
    */
   effect(arg: number, argc: number): RecordWriter {
     return this.effectIn(this.spaces[this.shardOfArg[arg]], this.db, argc);
   }
 
-  /** Starts an effect like `effect`, for any key in a database of a held shard. */
+  /** Like `effect`, but for any key in database `db` of a latched shard. */
   effectIn(ks: Keyspace, db: number, argc: number): RecordWriter {
     ks.arena.mustBeWritable();
     this.hasExplicitEffects = true;
     return this.records.start(this, ks, db, argc);
   }
 
-  /** Starts one effect that concerns every shard, such as FLUSHALL. All shards must be held. */
+  /** Starts one effect that applies to every shard, such as FLUSHALL. All shards must be latched. */
   effectInAll(db: number, argc: number): RecordWriter {
     this.hasExplicitEffects = true;
     return this.records.startForAll(this, db, argc);
   }
 
-  /** Starts a record on entry `h` that is not the effect of a command: expiry, eviction. */
+  /** Starts a record for a change to entry `h` that is not the effect of a command, such as expiry or eviction. */
   recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter {
     this.changes?.addKey(ks.shard, ks.hashOf(h));
     this.versions?.markEntry(ks, db, h);
@@ -647,8 +698,8 @@ export class CommandContext implements RecordingOperation {
   }
 
   /**
-   * Records the current value of key argument `arg`: for commands that read keys of other shards, such as SUNIONSTORE
-   * (rule "closed records").
+   * Records the current value of key argument `arg` as the command's effect. Used by commands that read keys of other
+   * shards, such as SUNIONSTORE (rule "closed records").
    */
   effectValue(arg: number, db: number = this.db): void {
     this.hasExplicitEffects = true;

@@ -1,12 +1,12 @@
-/** Errors that a handler throws for its client, from any depth of its code. */
+/** Errors that a handler can throw, at any call depth, to send an error reply to its client. */
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 /**
- * Its message is the whole error reply, one byte per character. It may be thrown only while the data is as the command
- * has found it.
+ * The message is the complete error reply, as a byte string (latin1). It may be thrown only before the command has
+ * modified any data.
  */
 export class CommandError extends Error {
-  /** Takes the place of the command's reply. */
+  /** Writes the error in place of the command's reply. */
   writeTo(reply: ReplyWriter): void {
     reply.error(this.message);
   }

@@ -1,4 +1,4 @@
-/** The settings as data commands read them: `ctx.settings`. */
+/** The data commands' view of the settings: `ctx.settings`. */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX, type SettingName } from '../../config/settings-table.ts';
 import { EVENT_CLASS } from '../../storage/keyspace/key-events.ts';
@@ -32,7 +32,7 @@ export class CommandSettings {
   signalsOverwrites = false;
   /** True if notify-keyspace-events contains the letter m. */
   signalsMisses = false;
-  /** True if an eviction policy depends on the reads of keys (LRU or LFU). */
+  /** True if a configured eviction policy depends on key reads (LRU or LFU). */
   evictsByReads = false;
   private readonly store: SettingsStore;
 
@@ -52,7 +52,7 @@ export class CommandSettings {
     return this.store.flag(name);
   }
 
-  /** Returns a text as a byte string (latin1), or the word of a choice. */
+  /** Returns a string setting as a byte string (latin1), or the selected word of a choice. */
   text(name: SettingName): string {
     return this.store.text(name);
   }

@@ -1,6 +1,6 @@
 /**
- * CommandSpec describes a command: its facts (spec.ts) and its handlers. To add a command, add its spec to the table of
- * its family, such as src/commands/strings/string-commands.ts.
+ * CommandSpec describes a command: its metadata (spec.ts) and its handlers. To add a command, add its spec to the table
+ * of its family, such as src/commands/strings/string-commands.ts.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -12,37 +12,43 @@ import type { Session } from './session/session.ts';
 import type { CommandFacts } from './spec/spec.ts';
 
 /**
- * Runs under the latches of the shards of all its keys. Checks everything before its first change
- * (rule "half a change ends the process").
+ * A handler that runs under the latches of the shards of all its keys. It must finish all validation before its first
+ * change (rule "half a change ends the process").
  */
 export type DataHandler = (ctx: CommandContext, args: Args, reply: ReplyWriter) => void;
-/** Runs without latches on the thread of the client: connection state, settings, introspection. */
+/**
+ * A handler that runs without latches on the client's thread. Used for connection state, settings and introspection.
+ */
 export type SessionHandler = (session: Session, args: Args, reply: ReplyWriter) => void;
 
 export interface CommandSpec extends CommandFacts {
   /**
-   * Returns true if the command of a blocked client would find something now (rule "serve before release"). It reads
-   * keys of held shards only, and changes nothing. Without it, a key of the expected type is enough.
+   * Returns true if the blocked client's command could be served now (rule "serve before release"). It may read only
+   * keys in latched shards, and must not modify anything. If omitted, the command is ready when a key of the expected
+   * type exists.
    */
   isReady?: (ctx: CommandContext, args: Args) => boolean;
   /**
-   * Long work that is done before `run`, which gets its result with `resultOfSteps`. `args` stay valid. The command
-   * must have `runsOnClientThread`, and either the reach 'all' or one key. Its key is routed in each step
-   * (`ctx.hashes`, `ctx.shardOfArg`).
+   * Long-running work that is done in steps before `run`, which obtains the result with `resultOfSteps`. `args` remain
+   * valid across the steps. The command must set `runsOnClientThread`, and must have either reach 'all' or a single
+   * key. That key is routed again in each step (`ctx.hashes`, `ctx.shardOfArg`).
    */
   steps?: (ctx: CommandContext, args: Args) => Steps<unknown>;
-  /** The steps and `run` only read the one key, so they may share its latch with other reads. */
+  /** True if the steps and `run` only read the command's single key, so they may run under a shared latch. */
   sharesSteps?: boolean;
   run?: DataHandler;
-  /** Replaces `run` after CLIENT SNAPSHOT, for a read that does more than look up keys (CommandContext.readView). */
+  /**
+   * Used instead of `run` after CLIENT SNAPSHOT, for a read command that does more than look up keys
+   * (CommandContext.readView).
+   */
   runInView?: DataHandler;
   session?: SessionHandler;
   subcommands?: CommandSpec[];
 }
 
 /**
- * Returns a handler that replies with a CommandError. Unlike the executor it trusts the thrower, who may have allocated
- * and freed blocks.
+ * Wraps a handler so that a thrown CommandError replaces its reply. Unlike the executor, the wrapper does not check
+ * that the shard is unmodified, so the handler may have allocated and freed blocks before throwing.
  */
 export function replyingErrors(run: DataHandler): DataHandler {
   return (ctx, args, reply) => {

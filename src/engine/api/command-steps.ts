@@ -1,23 +1,26 @@
-/** Long work of a command, in steps between which other commands run (CommandSpec.steps). */
+/** Support for long-running commands that execute in steps, between which other commands run (CommandSpec.steps). */
 import type { CommandContext } from './command-context.ts';
 
 /**
- * Yields the shard whose latch the next step needs, or NO_LATCH. A step should end when its budget needs a pause, and
- * no handle stays valid across a `yield`. A latched step of a write command is an operation of its own, with its own
- * records.
+ * A generator that yields between steps. The yielded value is the shard whose latch the next step needs, or NO_LATCH. A
+ * step should yield when `budget.needsPause()` returns true. Handles are invalid after a `yield`. Each latched step of
+ * a write command is a separate operation with its own records.
  */
 export type Steps<Result = void> = Generator<number, Result, void>;
 export const NO_LATCH = -1;
 
 /**
- * Returns the result of the running command's steps. In EXEC and scripts, which hold all latches, it runs them now, in
- * one piece.
+ * Returns the result of the running command's steps. In EXEC and scripts, which already hold all required latches, the
+ * steps have not run yet, so this runs them to completion first.
  */
 export function resultOfSteps<Result>(ctx: CommandContext, begin: () => Steps<Result>): Result {
   return ctx.stepsResult === undefined ? inOnePiece(ctx, begin()) : (ctx.stepsResult as Result);
 }
 
-/** Runs all steps now, and returns their result. The latches that they need must be held. */
+/**
+ * Runs all steps without yielding to other commands, and returns their result. The caller must hold all latches that
+ * the steps need.
+ */
 export function inOnePiece<Result>({ budget }: CommandContext, steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();

@@ -1,4 +1,7 @@
-/** Commands at run time: `Command` adds the handlers to what CommandInfo knows, and `CommandTable` has them all. */
+/**
+ * The run-time representation of commands: `Command` extends CommandInfo with the handlers, and `CommandTable` contains
+ * all commands.
+ */
 
 import type { Args } from '../../resp/args.ts';
 import { COMMAND_CAPACITY } from '../stats/command-stats.ts';
@@ -21,14 +24,18 @@ export class Command extends CommandInfo {
   readonly hasDataHandler: boolean;
   readonly hasSessionHandler: boolean;
   readonly isContainer: boolean;
-  /** The gate checks nothing of its form except the number of arguments. */
+  /** True if request validation only needs to check the number of arguments. */
   readonly isPlain: boolean;
   /**
-   * It may run under a latch that is kept over several commands of a pipeline: src/engine/dispatch/pipeline-batch.ts.
+   * True if the command may run in a pipeline batch, which holds one latch across several commands
+   * (src/engine/dispatch/pipeline-batch.ts).
    */
   readonly fitsPipelineBatch: boolean;
   readonly hasSteps: boolean;
-  /** It reads the keys that it names, so it may run beside other reads: src/engine/dispatch/shared-reads.ts. */
+  /**
+   * True if the command only reads its key arguments, so it may run under a shared latch
+   * (src/engine/dispatch/shared-reads.ts).
+   */
   readonly readsOnlyKeys: boolean;
 
   constructor(spec: CommandSpec, id: number, parent: Command | null) {
@@ -50,8 +57,8 @@ export class Command extends CommandInfo {
 }
 
 /**
- * Returns a command that a session has kept, in order to run it. Every CommandInfo is a Command: it has no other
- * subclass.
+ * Casts a CommandInfo that a session has stored back to a Command, so that it can be run. The cast is safe because
+ * Command is the only subclass of CommandInfo.
  */
 export function withHandlers(command: CommandInfo): Command {
   return command as Command;
@@ -90,16 +97,16 @@ export class CommandTable implements CommandDirectory {
   }
 
   /**
-   * Returns a table of the same commands, which can be renamed without a change of this one. Servers in one thread
-   * share the commands.
+   * Returns a table that shares the same Command objects but has its own names, so that renaming commands in it does
+   * not affect this table. Servers in the same thread share the Command objects.
    */
   copy(): CommandTable {
     return new CommandTable(this);
   }
 
   /**
-   * Applies rename-command: clients must use `newName`, and cannot use the command at all if it is empty. Journals keep
-   * the original name. Returns the error, or null.
+   * Applies rename-command: clients must call the command as `newName`, and an empty `newName` disables it. Journals
+   * keep the original name. Returns an error message, or null.
    */
   rename(name: string, newName: string): string | null {
     const command = this.byName(name);
@@ -119,14 +126,15 @@ export class CommandTable implements CommandDirectory {
     return null;
   }
 
-  // The last command is cached, because pipelines mostly repeat one command, spelled the same.
+  // Cache of the last lookup, because pipelines mostly repeat one command with the same spelling.
   private readonly lastName = new Uint8Array(REMEMBERED_NAME_BYTES);
   private lastLength = 0;
   private lastCommand: Command | null = null;
 
   /**
-   * Returns a client's command or subcommand, or null if it does not exist. Clears the frame of a renamed command, so
-   * that journals do not copy it with a name that only clients use.
+   * Returns the command or subcommand that a client's `args` call, or null if it does not exist. For a renamed command
+   * it clears `args.frameStart` and `args.frameEnd`, so that journals do not copy the request verbatim with the new
+   * name.
    */
   lookup(args: Args): Command | null {
     const buf = args.buf;
@@ -161,8 +169,8 @@ export class CommandTable implements CommandDirectory {
   }
 
   /**
-   * Works like `lookupOwn` for the records of another server, which has further names (CommandSpec.recordedAs). With
-   * such a name it clears the frame, as `lookup` does for a renamed command.
+   * Like `lookupOwn`, for records from another server, which may use additional command names (CommandSpec.recordedAs).
+   * For such a name it clears the frame range, as `lookup` does for a renamed command.
    */
   lookupForeign(args: Args): Command | null {
     const command = this.lookupOwn(args);
@@ -191,8 +199,8 @@ export class CommandTable implements CommandDirectory {
 }
 
 /**
- * Creates the subcommands and appends them to `commands`. Hidden ones get an id too, because commands are forwarded by
- * id.
+ * Creates the subcommands and appends them to `commands`. Hidden subcommands also get an id, because commands are
+ * forwarded by id.
  */
 function addSubcommands(parent: Command, commands: Command[]): Command[] {
   return parent.spec.subcommands!.map((spec) => {

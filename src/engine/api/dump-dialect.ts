@@ -1,4 +1,7 @@
-/** The setting dump-dialect: the dialect for those who take values out and do not say who will read them. */
+/**
+ * Reads the dump-dialect setting: the RDB dialect used to export values when the request does not identify the target
+ * server.
+ */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
@@ -6,12 +9,12 @@ import { DIALECTS, type Dialect, type DialectName } from '../../storage/keyspace
 import { isNewerRdbVersion } from '../../storage/keyspace/rdb/rdb-types.ts';
 import type { CommandContext } from './command-context.ts';
 
-/** Returns the dialect that the setting names at the time of the call. */
+/** Returns the currently configured dialect. */
 export function dumpDialect(settings: Pick<SettingsStore, 'number'>): Dialect {
   return DIALECTS[enumWord('dump-dialect', settings.number('dump-dialect')) as DialectName];
 }
 
-/** Returns true if rdb-version-check refuses payloads of this RDB version. It does not apply to records. */
+/** Returns true if rdb-version-check rejects payloads of this RDB version. Records are never rejected. */
 export function refusesRdbVersion(ctx: CommandContext, version: number): boolean {
   return isNewerRdbVersion(version) && !ctx.isRecord && ctx.settings.text('rdb-version-check') === 'strict';
 }

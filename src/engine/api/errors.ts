@@ -1,4 +1,4 @@
-/** Error replies that several families use, with the texts of Redis 7.2. The first word is the error code. */
+/** Error replies shared by several command families, worded as in Redis 7.2. The first word is the error code. */
 
 import { isAllocationFailure, isError, stackOf } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
@@ -21,7 +21,10 @@ export const ERR = {
   /** The memory of this shard is full, although `maxmemory` may allow more. */
   OOM: 'OOM not enough memory is left in the shard of this key',
   NO_BUFFER: 'OOM the system has no memory for this request or its reply',
-  /** All records of an operation must fit into the memory of the journal, because they are published together. */
+  /**
+   * The records of one operation exceed the journal's in-memory capacity. They must all fit at once, because they are
+   * published together.
+   */
   JOURNAL_FULL:
     'ERR the journal cannot take all that this command, transaction or script changes (some 3 GB in a shard)',
   STRING_TOO_LONG: 'ERR string exceeds maximum allowed size (proto-max-bulk-len)',
@@ -43,13 +46,16 @@ export function exceptionError(name: string, error: unknown): string {
   return `ERR internal error in ${name}: ${isError(error) ? error.message : String(error)}`;
 }
 
-/** Returns the log text for an exception in the command `name`. A refused allocation is no bug and gets no stack. */
+/**
+ * Returns the log message for an exception in the command `name`. It includes the stack trace, except for an allocation
+ * failure, which is not a bug.
+ */
 export function exceptionLogText(name: string, error: unknown): string {
   if (isAllocationFailure(error)) return `Out of memory in ${name}: the system refused an allocation`;
   return `Internal error in ${name}: ${stackOf(error)}`;
 }
 
-/** Returns the error for arguments that the arity of the subcommand allows, but its handler does not. */
+/** Returns the error for arguments that satisfy the subcommand's arity but that its handler does not accept. */
 export function wrongFormError(args: Args, container: string): string {
   const name = args.textPrefix(1, 128).replace(/[\r\n]/g, ' ');
   return `ERR unknown subcommand or wrong number of arguments for '${name}'. Try ${container} HELP.`;

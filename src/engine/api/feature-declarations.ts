@@ -1,6 +1,6 @@
 /**
- * What a feature declares for all threads, whether it is on or off. src/server/main/feature.ts adds what runs only if
- * it is on.
+ * What a feature declares in all threads, whether or not it is enabled. src/server/main/feature.ts adds the parts that
+ * run only when the feature is enabled.
  */
 
 import type { FeaturePort } from '../../config/listeners.ts';
@@ -17,17 +17,20 @@ import type { AddedHelp } from './help-reply.ts';
 import type { MissingCommands } from './spec/unknown-commands.ts';
 
 export interface FeatureDeclarations extends SettingsRules {
-  /** These are always registered, because command ids must agree in all threads. */
+  /**
+   * The feature's commands. They are registered even if the feature is disabled, because command ids must be the same
+   * in all threads.
+   */
   readonly commands?: readonly CommandSpec[];
-  /** Further subcommands, by the name of their container. */
+  /** Subcommands to add to existing container commands, keyed by the container's name. */
   readonly subcommands?: Readonly<Record<string, readonly CommandSpec[]>>;
-  /** The lines about them in the container's HELP. */
+  /** The lines that describe `subcommands` in the container's HELP reply. */
   readonly help?: AddedHelp;
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
   /**
-   * Commands of Redis that users may expect beside its own, and that are not built. They stay unknown, but their error
-   * says why.
+   * Related Redis commands that users may expect but that the feature does not implement. They remain unknown commands,
+   * but the error reply explains why.
    */
   readonly missingCommands?: readonly MissingCommands[];
   /** New ACL categories, in lower case and without '@'. A command joins one by naming it in its `acl`. */
@@ -35,19 +38,19 @@ export interface FeatureDeclarations extends SettingsRules {
   readonly settings?: readonly Setting<SettingName>[];
   /** The heading of its settings in skein.conf. */
   readonly settingsTitle?: string;
-  /** A TCP port with a protocol of its own. The acceptor opens it, and WorkerPart.ports gets its connections. */
+  /** A TCP port with its own protocol. The acceptor opens it and passes its connections to WorkerPart.ports. */
   readonly port?: FeaturePort;
-  /** The module of Redis whose commands it provides. */
+  /** The Redis module whose commands the feature provides. */
   readonly module?: RedisModule;
   readonly types?: readonly DataType[];
   readonly info?: readonly FeatureSection[];
   /** Writers that replace those of INFO sections while the feature is on, by section name. */
   readonly replacedInfo?: Readonly<Record<string, InfoWriter>>;
-  /** The conditions in which the server is not ready. They are checked only while the feature is on. */
+  /** Checks for conditions in which the server is not ready. They run only while the feature is enabled. */
   readonly health?: readonly HealthCheck[];
 }
 
-/** A section of INFO, which comes behind the section named `after`. */
+/** An INFO section that is inserted after the section named `after`. */
 export interface FeatureSection extends InfoSection {
   readonly after: string;
 }
@@ -68,7 +71,7 @@ export function withFeatureCommands(
     }
     for (const [name, replacement] of Object.entries(feature.replacedCommands ?? {})) {
       const spec = all.get(name);
-      // The command may belong to a feature that the list lacks.
+      // The command may belong to a feature that is not part of this build.
       if (spec === undefined) continue;
       const usual = spec.session;
       if (usual === undefined) throw new Error(`${name} is no session command`);
@@ -81,8 +84,8 @@ export function withFeatureCommands(
 }
 
 /**
- * Returns the commands of a feature with the name of its module. Subcommands that touch no data, such as HELP, name
- * none.
+ * Returns a feature's commands, tagged with the name of its Redis module. Subcommands without a data handler, such as
+ * HELP, are not tagged.
  */
 function commandsOf({ commands = [], module }: FeatureDeclarations): readonly CommandSpec[] {
   if (module === undefined) return commands;
@@ -113,7 +116,7 @@ export function healthChecks(features: readonly FeatureDeclarations[], settings:
   return [...CORE_HEALTH, ...features.flatMap((feature) => (feature.isOn(settings) && feature.health) || [])];
 }
 
-/** Returns a handler that answers with `error`, for a command that a feature excludes. */
+/** Returns a handler that always replies with `error`, for a command that a feature disables. */
 export function failingWith(error: string): SessionHandler {
   return (_session, _args, reply) => reply.error(error);
 }

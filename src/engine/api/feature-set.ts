@@ -1,5 +1,6 @@
 /**
- * The features of this build, with the command table that follows from them. Each entry file passes it to the server.
+ * The features of this build and the command table derived from them. Each entry file passes a FeatureSet to the
+ * server.
  */
 import type { CommandTable } from './command.ts';
 import type { FeatureDeclarations } from './feature-declarations.ts';

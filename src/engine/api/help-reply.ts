@@ -1,7 +1,10 @@
 /** The reply of the HELP subcommands: a list of status lines. */
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-/** Lines that a feature adds to the reply of `container` HELP, in front of those of the subcommand `before`. */
+/**
+ * Lines that a feature adds to the reply of `container` HELP. They are inserted before the lines of the subcommand
+ * named `before`.
+ */
 export interface AddedHelp {
   readonly container: string;
   readonly before: string;
@@ -16,8 +19,8 @@ export function addHelp(help: AddedHelp): void {
 }
 
 /**
- * Writes the reply of `container` HELP. `lines` has syntax lines, each followed by its explanation, which begins with
- * four blanks.
+ * Writes the reply of `container` HELP. `lines` contains syntax lines, each followed by explanation lines that are
+ * indented by four spaces.
  */
 export function replyHelp(reply: ReplyWriter, container: string, lines: readonly string[]): void {
   const inserted = added.filter((help) => help.container === container);

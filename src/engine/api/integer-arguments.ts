@@ -13,7 +13,10 @@ export function longAt(args: Args, index: number): number {
   return parseLong(args.buf, args.starts[index], args.ends[index]);
 }
 
-/** Parses a 32-bit integer. Without `errorText`, the error tells whether the form or the range is wrong. */
+/**
+ * Parses a 32-bit integer argument. Without `errorText`, the error reply distinguishes a malformed number from an
+ * out-of-range number.
+ */
 export function int32Argument(args: Args, index: number, reply: ReplyWriter, errorText: string | null = null): number {
   return rangeArgument(args, index, INT32_MIN, INT32_MAX, reply, errorText);
 }
@@ -36,7 +39,8 @@ export function rangeArgument(
 }
 
 /**
- * Parses a 64-bit integer. Beyond ±2^53 it is rounded, which does not matter for indexes: they are out of range anyway.
+ * Parses a 64-bit integer argument. Loses precision beyond ±2^53, which is harmless for indexes because such values are
+ * out of range anyway.
  */
 export function longArgument(
   args: Args,
@@ -59,9 +63,9 @@ export function databaseArgument(args: Args, index: number, databases: number, r
 }
 
 /**
- * Returns true if the argument is the expiry time of a record, and too large for 64 bits. Earlier versions rounded
- * times near 2^63 up when they recorded SET and RESTORE. Their files must still load, so the caller takes MAX_EXPIRY_MS
- * for it.
+ * Returns true if the command is a record and the argument is an expiry time slightly too large for a signed 64-bit
+ * integer. Earlier versions rounded times near 2^63 up when recording SET and RESTORE. Those files must still load, so
+ * the caller substitutes MAX_EXPIRY_MS.
  */
 export function isRoundedExpiry(ctx: CommandContext, args: Args, index: number): boolean {
   if (!ctx.isRecord || args.length(index) !== 19) return false;

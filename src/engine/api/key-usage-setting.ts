@@ -1,13 +1,16 @@
 /**
- * How the use of keys is recorded. The settings maxmemory-policy and memory-rule decide it together, because a key has
- * only one record.
+ * Selects the usage metadata stored for each key (LRU, LRM or LFU). The maxmemory-policy and memory-rule settings
+ * determine it jointly, because a key stores only one kind.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { CHOICE, evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
 import { GENERAL_POLICY, MemoryRules } from './rules/memory-rules.ts';
 
-/** Returns the policies that choose by use: that of maxmemory first, then those of the rules. */
+/**
+ * Returns the configured eviction policies that are based on key usage: maxmemory-policy first, then the policies of
+ * the memory rules.
+ */
 function policiesByUse(settings: SettingsStore): { name: string; usage: number }[] {
   const names = [settings.text('maxmemory-policy')];
   for (const { policy } of new MemoryRules(settings.text('memory-rule')).rules)
@@ -16,7 +19,7 @@ function policiesByUse(settings: SettingsStore): { name: string; usage: number }
   return all.filter(({ choice }) => choice === CHOICE.usage);
 }
 
-/** Returns true if a policy needs to know how keys are used. */
+/** Returns true if any configured eviction policy needs key usage metadata. */
 export function needsUsage(settings: SettingsStore): boolean {
   return policiesByUse(settings).length > 0;
 }
@@ -29,7 +32,7 @@ export function usageConflict(settings: SettingsStore): string | null {
   return `the policies ${first.name} and ${other.name} cannot be used together: the use of a key is recorded in one way, for lru, lrm or lfu`;
 }
 
-/** Copies the settings into this thread's `usage`. It is called after every change of a setting. */
+/** Copies the usage mode and the LFU settings into this thread's `usage`. Called after every settings change. */
 export function readKeyUsage(settings: SettingsStore, usage: KeyUsage): void {
   usage.mode = policiesByUse(settings)[0]?.usage ?? USAGE.recency;
   usage.logFactor = settings.number('lfu-log-factor');

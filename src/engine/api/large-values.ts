@@ -1,6 +1,6 @@
 /**
  * Copies strings over 64 KiB without holding latches (rule "nothing fails under a latch"). Each CommandContext has one
- * object, for its running command.
+ * instance, for its running command.
  *
  *               with latches                                without latches
  *   reading     `reply` pins the block                      `finish` copies the bytes into the reply and unpins it
@@ -9,8 +9,8 @@
  *               (`privateOf`, `linked`)
  *
  * Invariant 1: a pinned block does not change until `finish`, even if its key is changed or deleted.
- * Invariant 2: between commands `active` is false. If a command has to wait, its private blocks wait with it (`leave`,
- *              `use`).
+ * Invariant 2: `active` is false between commands. If a command is parked, its private blocks are stored with it
+ * (`detachPrivates`, `attachPrivates`).
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Args } from '../../resp/args.ts';
@@ -18,7 +18,8 @@ import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 /**
- * Private blocks of one command, and the argument in each. A handle is 0 once its block has become a value of a key.
+ * The private blocks of one command (allocated, but not yet linked to a key) and the index of the argument stored in
+ * each, as parallel arrays. A handle is set to 0 once its block has become the value of a key.
  */
 export interface PrivateBlocks {
   readonly arenas: Arena[];
@@ -28,14 +29,15 @@ export interface PrivateBlocks {
 }
 
 /**
- * Keeps the pinned and the private blocks of the running command, so that long values are copied outside the latches.
+ * Tracks the pinned and private blocks of the running command, so that large values can be copied without holding
+ * latches.
  */
 export class LargeValues {
-  /** The running command has pinned or private blocks. */
+  /** True if the running command has pinned or private blocks. */
   active = false;
   private privates: PrivateBlocks | null = null;
   private outCount = 0;
-  /** The total size of the values that the reply waits for. */
+  /** The total size of the pinned values that have yet to be inserted into the reply. */
   pinnedBytes = 0;
   private readonly outArenas: Arena[] = [];
   private readonly outHandles: number[] = [];
@@ -52,9 +54,9 @@ export class LargeValues {
   // ---- reading
 
   /**
-   * Adds bytes [start, end) of `ks.vBuf`, from the LARGE value of entry `h`, to the reply as a bulk string. The bytes
-   * are inserted after the latches are released. Until then nothing may be inserted before the present end of the
-   * reply.
+   * Adds bytes [start, end) of `ks.vBuf`, from the LARGE value of entry `h`, to the reply as a bulk string. The value
+   * is pinned now and copied after the latches are released. Until then, nothing may be inserted before the current end
+   * of the reply.
    */
   reply(ks: Keyspace, h: number, start: number, end: number, reply: ReplyWriter): void {
     this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
@@ -76,7 +78,7 @@ export class LargeValues {
     this.active = true;
   }
 
-  /** Number of values that the reply waits for. */
+  /** The number of pinned values that have yet to be inserted into the reply. */
   get pinned(): number {
     return this.outCount;
   }
@@ -131,12 +133,14 @@ export class LargeValues {
     return i < 0 ? 0 : this.privates.handles[i];
   }
 
-  /** Notes that the private block of argument `arg` is now the value of a key. */
+  /** Records that the private block of argument `arg` is now the value of a key, so that `finish` does not free it. */
   linked(arg: number): void {
     this.privates!.handles[this.privates!.args.indexOf(arg)] = 0;
   }
 
-  /** Detaches and returns the private blocks of a command that has to wait, so that they can be kept with it. */
+  /**
+   * Detaches and returns the private blocks of a command that is being parked. The caller stores them with the command.
+   */
   leave(): PrivateBlocks | null {
     const { privates } = this;
     this.privates = null;
@@ -144,7 +148,7 @@ export class LargeValues {
     return privates;
   }
 
-  /** Takes back the private blocks that `leave` returned, when the command is tried again. */
+  /** Reattaches the private blocks that `detachPrivates` returned, when the command is retried. */
   use(privates: PrivateBlocks | null): void {
     this.privates = privates;
     this.active = privates !== null;
@@ -160,8 +164,9 @@ export class LargeValues {
   }
 
   /**
-   * Completes the reply and unpins its blocks, after the latches are released. The first `kept` values belong to
-   * another reply, and stay. Throws if there is no memory for the reply.
+   * Copies the pinned values into the reply, unpins them, and frees unused private blocks. Call it after releasing the
+   * latches. The first `kept` values belong to another reply and stay pinned. Throws if the reply buffer cannot be
+   * allocated.
    */
   finish(reply: ReplyWriter, kept = 0): void {
     this.dropPrivates();

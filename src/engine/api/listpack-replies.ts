@@ -1,4 +1,4 @@
-/** Replies with consecutive elements of a listpack, for LRANGE, SMEMBERS, HGETALL and their relatives. */
+/** Writes consecutive listpack elements to a reply, for LRANGE, SMEMBERS, HGETALL and similar commands. */
 
 import { SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -15,8 +15,8 @@ const STRING_12 = 0xe0;
 const END = 0xff;
 
 /**
- * Writes up to `count` elements of the listpack `h` as bulk strings, from offset `at` on. Elements that `parts` omits
- * are counted too. Returns the number of elements that the listpack was short of.
+ * Writes up to `count` elements of the listpack `h` as bulk strings, starting at byte offset `at`. Elements that
+ * `parts` omits also count towards `count`. Returns the remaining count, which is nonzero if the listpack ended first.
  */
 export function replyListpack(
   list: CompactList,
@@ -30,7 +30,7 @@ export function replyListpack(
   const view = list.arena.view[h >>> SEGMENT_SHIFT];
   const base = list.base(h);
   let part: number = FIELD;
-  // The common encodings are decoded here, because `read` would pass each element through its registers.
+  // Decode the common encodings inline, which avoids passing each element through the output fields of `list.read`.
   for (let p = base + at; count > 0 && buf[p] !== END; count--, part ^= BOTH) {
     const first = buf[p];
     if ((parts & part) === 0) {

@@ -1,6 +1,6 @@
 /**
- * Memory for records that are much longer than their command, such as the result of BITOP. The executor reserves only
- * for the arguments (rule "nothing fails under a latch").
+ * Reserves memory for records that are much longer than their command, such as the result of BITOP. The executor
+ * reserves only enough for the command's arguments (rule "nothing fails under a latch").
  */
 import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -8,16 +8,19 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 
-/** Shorter records fit into what the executor reserves for every write. */
+/** Records shorter than this fit into the space that the executor reserves for every write. */
 const MIN_LONG_BYTES = 512 * 1024;
-/** An element takes at most this much of a record besides its bytes: its length, and its score. */
+/** An upper bound on the per-element overhead in a record: the element's length and score. */
 const ELEMENT_BYTES = 16;
-/** A buffer that doubles may end twice as long as its contents, and the earlier ones are not freed at once. */
+/**
+ * The peak memory of a doubling buffer relative to its contents: it can end up twice as large, and the previous buffers
+ * are not freed immediately.
+ */
 const GROWTH_FACTOR = 4;
 
 /**
- * Reserves memory for a record in the shard `ks` that has `count` elements of `bytes` bytes in all. Call it last before
- * the first change. Returns false after an error reply.
+ * Reserves memory for a record in shard `ks` with `count` elements that total `bytes` bytes. Call it as the last step
+ * before the first change. On failure, writes an error reply and returns false.
  */
 export function reserveRecord(
   ctx: CommandContext,
@@ -30,8 +33,8 @@ export function reserveRecord(
 }
 
 /**
- * Works like `reserveRecord` for `effectValue` of a value that is not a string. Its payload is built in a buffer, in
- * all `payloads` times.
+ * Like `reserveRecord`, for an `effectValue` record of a non-string value. Also accounts for the buffers in which the
+ * DUMP payload is built; `payloads` is the number of times that it is built.
  */
 export function reservePayloadRecord(
   ctx: CommandContext,
@@ -47,7 +50,7 @@ export function reservePayloadRecord(
 function reserve(ctx: CommandContext, ks: Keyspace, bytes: number, ownCopies: number, reply: ReplyWriter): boolean {
   const { records, args } = ctx;
   if (bytes < MIN_LONG_BYTES || !records.isWanted(ks.shard)) return true;
-  // The stream and the durability rules each copy a record before they pass it on.
+  // The replication stream and the durability filter each make their own copy of a record.
   const copies = ownCopies + Number(records.isStreaming) + Number(ctx.rules?.hasNone === true);
   const allBytes = bytes + args.ends[args.count - 1] - args.starts[0] + MIN_LONG_BYTES;
   if (!hasRoomForBuffers(copies * GROWTH_FACTOR * bytes)) reply.error(ERR.NO_BUFFER);

@@ -10,13 +10,16 @@ import type { CommandContext } from './command-context.ts';
 import { type NamesOnlyWord, ScanRequest } from './scan-request.ts';
 import { typedRead } from './typed-entry.ts';
 
-/** The max number of buckets that a call visits for each requested member. It also limits calls on sparse tables. */
+/**
+ * The maximum number of buckets that a call visits per requested member. This bounds the work of a call on a sparse
+ * table.
+ */
 const BUCKETS_PER_MEMBER = 10;
 
 /** Access to the members of one type. A position identifies a member until the command ends. */
 export interface MemberWalk {
   readonly type: number;
-  /** The option that leaves out what belongs to the members, if the command has one. */
+  /** The option that omits the values or scores from the reply (NOVALUES, NOSCORES), if the command supports one. */
   readonly namesOnlyWord?: NamesOnlyWord;
   /** Opens the value of `ctx.entry`. Returns true if it is compact. */
   open(ctx: CommandContext): boolean;

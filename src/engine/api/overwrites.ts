@@ -10,16 +10,16 @@ import type { CommandContext } from './command-context.ts';
 const NO_TYPE = -1;
 
 /**
- * Returns the `oldType` for `signalOverwrite`, of the entry `old` (0 if the key is absent). Call it before the entry is
- * replaced.
+ * Returns the type of entry `old` (0 if the key does not exist), to pass to `signalOverwrite` as `oldType`. Call it
+ * before the entry is replaced.
  */
 export function replacedType(ks: Keyspace, old: number): number {
   return old === 0 ? NO_TYPE : ks.typeOf(old);
 }
 
 /**
- * Reports that key argument `arg` gets a value of `type` in place of one of `oldType`. The command also signals its own
- * event.
+ * Emits `overwritten` for key argument `arg` if the key existed, and `type_changed` if `type` differs from `oldType`.
+ * The command must still signal its own event.
  */
 export function signalOverwrite(ctx: CommandContext, arg: number, oldType: number, type: number, db = ctx.db): void {
   if (!ctx.settings.signalsOverwrites || oldType === NO_TYPE) return;

@@ -1,8 +1,8 @@
 /**
  * SRANDMEMBER, HRANDFIELD and ZRANDMEMBER with a count. A negative count allows repeated elements, so even a small key
- * can produce a reply of any length. Redis writes it until the output limit of the client or the memory is reached.
- * Here the shard's latch would be held meanwhile, so replies have a limit of their own. A count that exceeds it even
- * with empty elements is refused at once.
+ * can produce a reply of any length. Redis keeps writing until it reaches the client's output limit or runs out of
+ * memory. Skein would hold the shard's latch for all that time, so it limits these replies to MAX_BYTES. A count that
+ * would exceed the limit even with empty elements is rejected immediately.
  */
 import type { Args } from '../../resp/args.ts';
 import { MIN_INT64, parseInt64 } from '../../resp/numbers.ts';
@@ -11,9 +11,9 @@ import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 import { longArgument } from './integer-arguments.ts';
 
-/** Redis doubles the count if the client wants pairs. */
+/** The largest count allowed with WITHVALUES or WITHSCORES, for which Redis doubles the count. */
 const MAX_PAIRS = 2 ** 62;
-/** Redis refuses the count MIN_INT64, because its absolute value is not a 64-bit integer. */
+/** Redis's error for the count MIN_INT64, whose absolute value does not fit into a signed 64-bit integer. */
 const COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
 const MAX_BYTES = 128 * 1024 * 1024;
 /** The size of an empty element, `$0\r\n\r\n`. */
@@ -21,8 +21,8 @@ const MIN_ELEMENT_BYTES = 6;
 const TOO_LONG = `ERR the reply would be longer than ${MAX_BYTES} bytes`;
 
 /**
- * Returns the count in argument 2, or NaN after an error reply. `pairs` is the option after it that asks for pairs
- * (WITHVALUES, WITHSCORES).
+ * Parses the count in argument 2. On error, writes the error reply and returns NaN. `pairs` is the option that may
+ * follow the count to request pairs (WITHVALUES, WITHSCORES).
  */
 export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): number {
   const count = longArgument(args, 2, reply);
@@ -41,12 +41,17 @@ export function randomBelow(ctx: CommandContext, n: number): number {
   return Math.floor((ctx.random32() / 2 ** 32) * n);
 }
 
-/** Begins an array of elements or pairs. In RESP3 a pair is an array of its own. */
+/**
+ * Writes the array header for `count` elements or pairs. Pairs are flattened in RESP2 and are nested arrays in RESP3.
+ */
 export function openDrawn(count: number, arePairs: boolean, reply: ReplyWriter): void {
   reply.array(arePairs && reply.resp === 2 ? count * 2 : count);
 }
 
-/** Writes `count` elements of an array that begins at `mark`. If the reply becomes too long, an error replaces it. */
+/**
+ * Calls `draw` `count` times to write the elements of an array that starts at reply offset `mark`. If the array would
+ * exceed MAX_BYTES, it is replaced with an error.
+ */
 export function drawRepeatedly(reply: ReplyWriter, mark: number, count: number, draw: () => void): void {
   if (count * MIN_ELEMENT_BYTES > MAX_BYTES) return refuse(reply, mark);
   const end = Math.min(reply.max, mark + MAX_BYTES);

@@ -1,14 +1,14 @@
 /**
- * Which shards SCAN, KEYS, DBSIZE and RANDOMKEY report. A worker's node reports its share
- * (rule "every map stays correct").
+ * Selects the shards that SCAN, KEYS, DBSIZE and RANDOMKEY report. When each worker is presented as a separate node, a
+ * node reports only its own share of the shards (rule "every map stays correct").
  */
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
 
 /**
- * Returns true if the command, which must have `runsOnClientThread`, reports this shard. `hasHashTag` is true if its
- * pattern has a hash tag. Clients send such a command, like a script, to the one node that their map names for the
- * slot.
+ * Returns true if the running command, which must have `runsOnClientThread`, should include this shard. `hasHashTag` is
+ * true if the command's pattern contains a hash tag. Clients send such a command, like a script, only to the node that
+ * their slot map lists for the slot, so it covers every shard that the node has owned.
  */
 export function isReported(ctx: CommandContext, shard: number, hasHashTag: boolean): boolean {
   if (!ctx.mayUse(shard)) return false;

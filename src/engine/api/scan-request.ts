@@ -11,17 +11,17 @@ import { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
 import { ERR } from './errors.ts';
 
 const DEFAULT_COUNT = 10;
-/** A call visits at most COUNT times this many buckets, so that it also ends in a sparse table. */
+/** A call visits at most COUNT times this many buckets, which bounds its work on a sparse table. */
 export const BUCKETS_PER_KEY = 10;
 const MAX_CURSOR = 0xffffffffffffffffn;
 const FORM = /^([+-]?)(\d+)$/;
 
-/** Words that leave out what belongs to the members, and the command of each. */
+/** The options that omit values or scores from the reply, mapped to the command that supports each. */
 const NAMES_ONLY = { novalues: 'HSCAN', noscores: 'ZSCAN' } as const;
 export type NamesOnlyWord = keyof typeof NAMES_ONLY;
 const NAMES_ONLY_WORDS = Object.keys(NAMES_ONLY) as NamesOnlyWord[];
 
-/** The arguments of the running call. One object serves all calls. */
+/** The parsed arguments of the running scan command. The object is reused across calls. */
 export class ScanRequest {
   cursor = 0;
   count = DEFAULT_COUNT;
@@ -30,7 +30,7 @@ export class ScanRequest {
   patternAt = 0;
   /** The index of the argument with the type's name, or 0 if there is none. */
   type = 0;
-  /** The reply leaves out values or scores. */
+  /** True if the reply omits values or scores (NOVALUES, NOSCORES). */
   namesOnly = false;
   private readonly cursorAt: number;
 
@@ -40,13 +40,13 @@ export class ScanRequest {
   }
 
   /**
-   * Reads the cursor as C reads an unsigned 64-bit number. Returns the error, or null. The options are read later:
-   * Redis first looks up the key.
+   * Parses the cursor as an unsigned 64-bit number, with the semantics of C's strtoul(). Returns an error message, or
+   * null. The options are parsed separately, because Redis looks up the key before it parses them.
    */
   parseCursor(args: Args): string | null {
     const at = this.cursorAt;
     const cursor = parseInteger(args.buf, args.starts[at], args.ends[at]);
-    // After a key, an empty string is 0, as in C.
+    // For SSCAN, HSCAN and ZSCAN, an empty cursor is 0, as with C's strtoul().
     if (cursor >= 0 || (at === 2 && args.length(at) === 0)) {
       this.cursor = cursor >= 0 ? cursor : 0;
       return null;
@@ -54,12 +54,16 @@ export class ScanRequest {
     const match = args.length(at) > MAX_TEXT_BYTES ? null : FORM.exec(args.text(at));
     const value = match === null ? null : digitsValue(match[2]);
     if (match === null || value === null || value > MAX_CURSOR) return 'ERR invalid cursor';
-    // Cursors of members have 32 bits. A number would round a 64-bit value and lose the lowest bits.
+    // Member cursors have 32 bits. Truncate before converting to a number, which would round a 64-bit value and lose
+    // its lowest bits.
     this.cursor = Number(BigInt.asUintN(at === 1 ? 64 : 32, match[1] === '-' ? -value : value));
     return null;
   }
 
-  /** Parses the options and returns the error, or null. `allowed` is the word that the command has for `namesOnly`. */
+  /**
+   * Parses the options. Returns an error message, or null. `allowed` is the names-only option (NOVALUES or NOSCORES)
+   * that the command supports, if any.
+   */
   parseOptions(args: Args, allowed: NamesOnlyWord | null = null): string | null {
     this.count = DEFAULT_COUNT;
     this.pattern.isAll = true;
@@ -80,20 +84,20 @@ export class ScanRequest {
     return null;
   }
 
-  /** Returns true if the key of entry `h` fits the pattern. */
+  /** Returns true if the key of entry `h` matches the MATCH pattern. */
   matches(ks: Keyspace, h: number): boolean {
     if (this.pattern.isAll) return true;
     ks.key(h);
     return this.pattern.fits(ks.kBuf, ks.kStart, ks.kEnd);
   }
 
-  /** Returns true if entry `h` fits the options MATCH and TYPE. */
+  /** Returns true if entry `h` passes both the MATCH and the TYPE filter. */
   wants(ks: Keyspace, h: number, args: Args): boolean {
     if (this.type !== 0 && !args.equalsIgnoreCase(this.type, typeName(ks.typeOf(h)).toLowerCase())) return false;
     return this.matches(ks, h);
   }
 
-  /** Reads option `i`, which has a value behind it. */
+  /** Parses the option at argument `i` and its value at `i + 1`. Returns an error message, or null. */
   protected parseValued(args: Args, i: number): string | null {
     if (args.equalsIgnoreCase(i, 'count')) {
       this.count = parseLong(args.buf, args.starts[i + 1], args.ends[i + 1]);

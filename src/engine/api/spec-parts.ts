@@ -1,4 +1,4 @@
-/** Short forms for frequent parts of a CommandSpec. */
+/** Helper functions that build the common parts of a CommandSpec. */
 
 import type { CommandSpec, SessionHandler } from './command-spec.ts';
 import type { CommandDocArgument, CommandGroup, FlagName, KeyFlag, KeySpec } from './spec/spec.ts';
@@ -13,7 +13,7 @@ export function keysFrom(begin: number, ...flags: KeyFlag[]): KeySpec {
   return { flags, begin, find: { kind: 'range', last: -1, step: 1, limit: 0 } };
 }
 
-/** Describes a number of keys at argument `begin`, followed by the keys. */
+/** Describes a key count (numkeys) at argument `begin`, followed by that many keys. */
 export function numberedKeys(begin: number, ...flags: KeyFlag[]): KeySpec {
   return { flags, begin, find: { kind: 'keynum', keynumIndex: 0, firstKey: 1, step: 1 } };
 }
@@ -78,13 +78,13 @@ export function oneOf(name: string, ...choices: CommandDocArgument[]): CommandDo
 /** `[COUNT count]` */
 export const COUNT_OPTION = option('COUNT', integer('count'));
 
-/** The arguments of SCAN and the like behind the key. */
+/** The cursor, MATCH and COUNT arguments that SCAN, SSCAN, HSCAN and ZSCAN have in common. */
 export const SCAN_ARGUMENTS = [integer('cursor'), option('MATCH', { name: 'pattern', type: 'pattern' }), COUNT_OPTION];
 
 export const MULTI_SHARD_SUM = ['request_policy:multi_shard', 'response_policy:agg_sum'];
 export const NONDETERMINISTIC = ['nondeterministic_output'];
 
-/** What the table of a family states for each command besides the facts that COMMAND INFO shows. */
+/** The spec fields that a family's table passes by name, in addition to the positional COMMAND INFO fields. */
 type CommandDetails = Pick<CommandSpec, 'summary' | 'complexity'> & Partial<CommandSpec>;
 
 /** Returns the fields that mark a command as deprecated. `replacement` is in Markdown. */
@@ -92,7 +92,7 @@ export function deprecated(since: string, replacement: string): Partial<CommandS
   return { deprecatedSince: since, replacedBy: replacement, docFlags: ['deprecated'] };
 }
 
-/** Returns a function that makes the specs of one family, which share group and ACL categories. */
+/** Returns a factory for the specs of one command family, which share a group and ACL categories. */
 export function commandFamily(group: CommandGroup, ...acl: string[]) {
   return (
     name: string,
@@ -104,7 +104,10 @@ export function commandFamily(group: CommandGroup, ...acl: string[]) {
   ): CommandSpec => ({ name, since, arity, flags, keys, acl, group, ...details });
 }
 
-/** Works like commandFamily for commands that take no keys and O(1). Their main facts fit on a line. */
+/**
+ * Like commandFamily, for O(1) session commands without keys. The summary and the handler are positional, so that a
+ * spec fits on one line.
+ */
 export function sessionCommandFamily(group: CommandGroup, ...acl: string[]) {
   const command = commandFamily(group, ...acl);
   return (
@@ -118,7 +121,7 @@ export function sessionCommandFamily(group: CommandGroup, ...acl: string[]) {
   ): CommandSpec => command(name, since, arity, flags, [], { summary, complexity: 'O(1)', session, ...details });
 }
 
-/** Returns the spec of a command that does nothing without a subcommand. */
+/** Returns the spec of a container command, which requires a subcommand. */
 export function container(
   group: CommandGroup,
   name: string,

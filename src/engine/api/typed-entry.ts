@@ -1,4 +1,4 @@
-/** Finds a key that must have a certain type, or not exist. */
+/** Key lookups with a type check: the key must have the expected type or not exist. */
 
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';

@@ -6,21 +6,26 @@ export const ATTEMPTS_BEFORE_PRIORITY = 8;
 
 export interface Attempt {
   /**
-   * If true, this thread is woken when the cause of BUSY has gone. If false, the thread spins briefly for a busy latch,
-   * and the caller decides how to retry.
+   * If true, a BUSY result registers this thread to be woken when the command can be retried. If false, the thread
+   * spins briefly on a busy latch, and the caller decides how to retry.
    */
   readonly waits: boolean;
   /** Requests priority for the latches (rule "wait without latches"). Only one command per thread may do so. */
   readonly priority: boolean;
-  /** A further check under the latches, for a request in an open slot. If it returns false, the result is GATE. */
+  /**
+   * An additional check that runs under the latches, for a request whose slot is being moved between nodes (an open
+   * slot). If the check returns false, the result is GATE.
+   */
   readonly confirm: (() => boolean) | null;
   /** The value that was built from a long payload. The handler reads it as `ctx.build`. */
   readonly build: PayloadBuild | null;
-  /** The result of the command's steps. The handler reads it as `ctx.stepsResult`. */
+  /** The result of the command's `CommandSpec.steps`. The handler reads it as `ctx.stepsResult`. */
   readonly stepsResult: unknown;
 }
 
-/** The attempt of a command that has just arrived. It is a constant, so the hot path allocates nothing. */
+/**
+ * The options for the first attempt of a newly received command. A constant, so that the hot path allocates nothing.
+ */
 export const FIRST_ATTEMPT: Attempt = {
   waits: false,
   priority: false,
@@ -29,7 +34,7 @@ export const FIRST_ATTEMPT: Attempt = {
   stepsResult: undefined,
 };
 
-/** Returns an attempt after whose failure this thread is woken. */
+/** Creates the options for a waiting command: if the attempt returns BUSY, this thread is woken to retry it. */
 export function waitingAttempt(
   priority: boolean,
   confirm: Attempt['confirm'] = null,

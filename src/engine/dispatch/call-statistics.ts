@@ -20,16 +20,16 @@ import type { CommandStats } from '../stats/command-stats.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { CALLER, type Caller, type CommandTiming, LARGE_CALL_BYTES } from './command-timing.ts';
 
-// V8 compiles a constant of this module to an immediate, but not an import.
+// V8 compiles a module-local constant to an immediate operand, but not an imported value.
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const LARGE_BYTES = LARGE_CALL_BYTES;
 const CLIENT = CALLER.client;
 const HIDDEN_FROM_MONITOR = FLAG.skip_monitor | FLAG.admin;
 const MINUS = 45;
-/** What `beginCall` returns instead of an uptime for a call that is not timed. */
+/** Returned by `beginCall` instead of a start time when the call is not timed. */
 const UNTIMED = 0;
 
-/** The accounting of one worker. In all methods, `start` is where the command's reply begins in `reply`. */
+/** Records one worker's command statistics. In all methods, `start` is the offset of the command's reply in `reply`. */
 export class CallStatistics {
   readonly timing: CommandTiming;
   private readonly server: ServerContext;
@@ -48,20 +48,26 @@ export class CallStatistics {
     this.countdown = timing.countdown;
   }
 
-  /** False while a client uses MONITOR. Every command must then pass `beginCall`. */
+  /**
+   * True if pipeline batches may run. False while a client uses MONITOR, because MONITOR is fed by `beginCall`, which
+   * pipeline batches bypass.
+   */
   get allowsBatches(): boolean {
     return !this.eventLog.anyMonitor;
   }
 
-  /** Begins an admitted command. Call it once, not for each attempt. Returns `began` for `endCall`. */
+  /**
+   * Counts a command that has passed the gate and feeds it to MONITOR. Call it once per command, not once per attempt.
+   * Returns the start time (or UNTIMED), to be passed to `endCall` as `began`.
+   */
   beginCall(session: Session, command: CommandInfo, args: Args, caller: Caller = CLIENT): number {
     this.counters[COMMANDS_PROCESSED]++;
     return this.beginBackgroundCall(session, command, args, caller);
   }
 
   /**
-   * Works like `beginCall`, but leaves total_commands_processed unchanged. A heartbeat uses it, because an increase of
-   * that counter ends idle mode.
+   * Like `beginCall`, but does not increment total_commands_processed. Used for heartbeats, because an increase of that
+   * counter takes the server out of idle mode.
    */
   beginBackgroundCall(session: Session, command: CommandInfo, args: Args, caller: Caller = CLIENT): number {
     session.newCommands++;
@@ -71,19 +77,22 @@ export class CallStatistics {
     return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
   }
 
-  /** Interrupts a call after an attempt that has not completed it. Returns its duration so far, or NaN if untimed. */
+  /** Stops timing a call whose attempt did not complete. Returns the duration so far in ms, or NaN if it is untimed. */
   suspendCall(began: number): number {
     return began === UNTIMED ? Number.NaN : this.timing.stop(began);
   }
 
-  /** Returns `began` for the next attempt, so that the duration of the call excludes the time it has waited. */
+  /**
+   * Resumes timing after `suspendCall`. Returns `began` for the next attempt, adjusted so that the duration of the call
+   * excludes the time spent waiting.
+   */
   resumeCall(spentMs: number): number {
     return Number.isNaN(spentMs) ? UNTIMED : this.timing.now() - spentMs;
   }
 
   /**
-   * Ends a command that has written its reply. `isErrorCounted` is true if a script has returned the error of one of
-   * its commands, which INFO errorstats contains already.
+   * Records the duration and outcome of a command that has written its reply. `isErrorCounted` is true if the reply is
+   * an error that a script passed on from one of its commands, and that INFO errorstats has therefore already counted.
    */
   endCall(
     session: Session,
@@ -103,7 +112,7 @@ export class CallStatistics {
     this.countReply(command, reply, start, isErrorCounted);
   }
 
-  /** Works like `endCall` for a command that has waited or was blocked. Its execution took `ms`. */
+  /** Like `endCall`, for a command that waited or was blocked. `ms` is its execution time, excluding the wait. */
   endParkedCall(
     session: Session,
     command: CommandInfo,
@@ -119,20 +128,20 @@ export class CallStatistics {
     this.countReply(command, reply, start, isErrorCounted);
   }
 
-  /** Ends a command that has no duration on this thread, such as a command that another worker has run and timed. */
+  /** Counts a call and its error, if any, without recording a duration. Used when another worker has timed the call. */
   countReply(command: CommandInfo, reply: ReplyWriter, start: number, isErrorCounted = false): void {
     const failed = isErrorReply(reply, start);
     this.commandStats.called(command.id, failed);
     if (failed && !isErrorCounted) this.server.errorStats.count(reply.buf, start + 1, reply.pos);
   }
 
-  /** Counts a command that the gate has refused. `command` is null if it is unknown. */
+  /** Counts a command that the gate has rejected. `command` is null for an unknown command. */
   countRejection(command: CommandInfo | null, reply: ReplyWriter, start: number): void {
     this.server.errorStats.count(reply.buf, start + 1, reply.pos);
     if (command !== null) this.commandStats.rejected(command.id);
   }
 
-  /** Counts `count` commands of a client that have not passed `beginCall`. `last` is the last of them. */
+  /** Counts `count` commands of a client that bypassed `beginCall`. CLIENT LIST reports `last` as the last command. */
   countProcessed(session: Session, count: number, last: CommandInfo): void {
     this.counters[COMMANDS_PROCESSED] += count;
     session.newCommands += count;
@@ -145,12 +154,12 @@ export class CallStatistics {
     this.commandStats.called(command.id, false, count);
   }
 
-  /** Returns true if the next call of a command needs nothing but `countUnobservedCall`. */
+  /** Returns true if the command's next call is neither timed nor monitored, so that `countUnobservedCall` suffices. */
   isUnobserved(command: CommandInfo): boolean {
     return this.countdown[command.id] > 0 && !this.eventLog.anyMonitor;
   }
 
-  /** Counts a small, successful call that has written no reply, after `isUnobserved` has returned true. */
+  /** Counts a small, successful call that wrote no RESP reply. Only valid after `isUnobserved` has returned true. */
   countUnobservedCall(session: Session, command: CommandInfo): void {
     this.countdown[command.id]--;
     this.countProcessed(session, 1, command);
@@ -171,7 +180,7 @@ function isErrorReply(reply: ReplyWriter, start: number): boolean {
   return reply.pos > start && reply.buf[start] === MINUS;
 }
 
-/** A call that was timed under the latches of a batch. */
+/** A call that was timed under the latches of a pipeline batch, and is recorded after their release. */
 interface TimedCall {
   command: CommandInfo;
   args: Args;
@@ -181,11 +190,11 @@ interface TimedCall {
 }
 
 /**
- * The batched form of `beginCall` and `endCall`. Under the latches it only counts and reads the clock. `flush` does the
- * rest after their release, so other workers wait less.
+ * `beginCall` and `endCall` for pipeline batches. Under the latches, this class only increments counters and reads the
+ * clock. `flush` records the durations after the latches are released, so that other workers wait less.
  */
 export class BatchedCalls {
-  /** The time that the timed calls of the batch have taken so far. */
+  /** The total duration of the timed calls in the current pipeline batch. */
   timedMs = 0;
   private readonly timing: CommandTiming;
   private readonly commandStats: CommandStats;
@@ -193,7 +202,7 @@ export class BatchedCalls {
   private readonly held: Int32Array;
   private readonly timed: TimedCall[] = [];
   private timedCount = 0;
-  /** The index of the command after the last timed one. That command can begin at the last clock reading. */
+  /** The index of the command after the last timed command. It can reuse the last clock reading as its start time. */
   private indexAfterTimed = -1;
 
   constructor(timing: CommandTiming, commandStats: CommandStats, ctx: CommandContext) {
@@ -203,14 +212,17 @@ export class BatchedCalls {
     this.held = ctx.held;
   }
 
-  /** Begins the command with this index in its pipeline. Returns `began` for either form of `endCall`. */
+  /**
+   * Starts timing the command at `index` in the pipeline, if it is due. Returns `began` for this class's `endCall` or
+   * for `CallStatistics.endCall`.
+   */
   beginCall(command: CommandInfo, index: number): number {
     return --this.countdown[command.id] < 0 ? this.timing.begin(command.id, index === this.indexAfterTimed) : UNTIMED;
   }
 
   /**
-   * Ends a command. Returns false, with nothing counted, if the reply is an error or large. The batch must then end,
-   * and pass the command to `CallStatistics.endCall` after `flush`.
+   * Counts a completed command. Returns false and counts nothing if the reply is an error or large. The caller must
+   * then end the pipeline batch, call `flush`, and pass the command to `CallStatistics.endCall`.
    */
   endCall(command: CommandInfo, args: Args, reply: ReplyWriter, start: number, began: number, index: number): boolean {
     const replyBytes = reply.pos - start;
@@ -237,7 +249,7 @@ export class BatchedCalls {
     const lastShard = this.held[0];
     for (let i = 0; i < this.timedCount; i++) {
       const { command, args, ms, isExact, replyBytes } = this.timed[i];
-      // CommandTiming charges the time to the shard in `held`.
+      // CommandTiming attributes the duration to the shard in `held`.
       this.held[0] = args.keyShard;
       this.timing.record(command, args, ms, isExact, session, replyBytes, CLIENT);
     }

@@ -1,6 +1,6 @@
 /**
- * Exceptions outside the handlers of data commands, which the executor guards itself. If no data has changed, the
- * client gets an error and the server goes on (rule "half a change ends the process").
+ * Handles exceptions thrown outside the handlers of data commands (the executor catches those). If no data has changed,
+ * the client receives an error and the server keeps running (rule "half a change ends the process").
  */
 
 import { ServerEndedError } from '../../env/host.ts';
@@ -11,8 +11,9 @@ import { exceptionError, exceptionLogText } from '../api/errors.ts';
 import type { Session } from '../api/session/session.ts';
 
 /**
- * Returns the error reply for an exception of a command that has changed no data, and logs bugs and refused
- * allocations. `command` is null for an unknown one. The end of an embedded server is thrown again.
+ * Converts an exception from a command that changed no data into an error reply, and logs it if it is a bug or a failed
+ * allocation. `command` is null for an unknown command. Rethrows ServerEndedError, which signals that an embedded
+ * server has shut down.
  */
 export function reportFailure(session: Session, command: Command | null, error: unknown): string {
   if (error instanceof ServerEndedError) throw error;

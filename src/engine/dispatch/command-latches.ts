@@ -1,5 +1,5 @@
 /**
- * The latches of a command's shards (`ctx.held`): taken in ascending order, all or none (rule "latch protocol",
+ * Acquires the latches of a command's shards (`ctx.held`) in ascending order, all or none (rule "latch protocol",
  * rule "wait without latches").
  */
 
@@ -15,7 +15,7 @@ import { LatchAssertions } from './latch-assertions.ts';
 /** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
 export const SPIN_MICROS = 20;
 const LATCH_HOLDS = COUNTER.latchHolds;
-/** What `beginWait` returns for a command that waits for something else. */
+/** Returned by `beginWait` when the command waits for something other than a latch. */
 export const NO_LATCH_WAIT = -1;
 
 export interface CommandLatchDeps {
@@ -26,23 +26,28 @@ export interface CommandLatchDeps {
   /** This thread's doorbell. */
   doorbell: Doorbell;
   uptimeMs: () => number;
-  /** Ends the process; never returns. */
+  /** Terminates the process; never returns. */
   fail: (error: unknown) => never;
 }
 
-/** Takes and releases the latches that `ctx.held` names at the time of the call, so that must not change in between. */
+/**
+ * Acquires and releases the latches of the shards listed in `ctx.held`. The list is read on each call, so it must not
+ * change between acquisition and release.
+ */
 export class CommandLatches {
   readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
   readonly holdWidth: HoldWidth;
   readonly assertions: LatchAssertions;
-  /** A command of the master of this replica waits with this thread's priority. */
+  /**
+   * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
+   */
   keepsPriority = false;
   private readonly ctx: CommandContext;
   private readonly doorbell: Doorbell;
   private readonly wanted: Latch[];
   private readonly uptimeMs: () => number;
-  /** True if the last attempt has failed, and no wait has begun or ended since. */
+  /** True if the last attempt found a latch busy, and neither `beginWait` nor `endWait` has been called since. */
   private wasBusy = false;
 
   constructor(deps: CommandLatchDeps) {
@@ -57,8 +62,8 @@ export class CommandLatches {
   }
 
   /**
-   * Takes the latches, or with `shares` joins their readers. Spins briefly for each busy one. Returns false if one
-   * stayed busy; then none is held.
+   * Acquires the latches exclusively, or in shared mode if `shares` is true. Spins briefly on each busy latch. Returns
+   * false, holding no latch, if a latch stayed busy.
    */
   acquire(shares = false): boolean {
     const { ctx, latches } = this;
@@ -73,7 +78,10 @@ export class CommandLatches {
     return true;
   }
 
-  /** Works like `acquire` with `shares` for a command that has waited: it neither spins nor counts as waiting again. */
+  /**
+   * Acquires the latches in shared mode for a command that has already waited. Unlike `acquire`, it does not spin and
+   * does not count another wait. Returns false, holding no latch, if a latch is busy.
+   */
   shareIfFree(): boolean {
     const { ctx, latches } = this;
     if (ASSERTS_LATCHES) this.assertions.mayAcquire(ctx);
@@ -100,8 +108,9 @@ export class CommandLatches {
   }
 
   /**
-   * Works like `acquire` for a command that waits: if a latch is busy, this thread is woken when it is released. With
-   * `priority` the command requests priority (rule "wait without latches"), or keeps it, until it has its latches.
+   * Acquires the latches exclusively for a waiting command. If a latch is busy, returns false, and this thread is woken
+   * when that latch is released. With `priority`, the command requests latch priority and keeps it until it has
+   * acquired its latches (rule "wait without latches").
    */
   acquireWaiting(priority: boolean): boolean {
     const { ctx, wanted } = this;
@@ -125,8 +134,8 @@ export class CommandLatches {
   }
 
   /**
-   * Returns the uptime for `endWait` if a busy latch is the reason why a command is parked now, else NO_LATCH_WAIT.
-   * So only commands that wait read the clock.
+   * Starts timing the wait of a command that is being parked. Returns the uptime for `endWait` if a busy latch caused
+   * the wait. Otherwise returns NO_LATCH_WAIT without reading the clock.
    */
   beginWait(): number {
     const { wasBusy } = this;
@@ -134,13 +143,16 @@ export class CommandLatches {
     return wasBusy ? this.uptimeMs() : NO_LATCH_WAIT;
   }
 
-  /** Counts the time since `beginWait` for INFO. Attempts before this call are no reason for the next wait. */
+  /**
+   * Adds the time since `beginWait` to the latch wait time in INFO, and clears `wasBusy` so that an earlier failed
+   * attempt is not taken as the cause of the next wait.
+   */
   endWait(beganMs: number): void {
     this.wasBusy = false;
     if (beganMs !== NO_LATCH_WAIT) this.ctx.counters[COUNTER.latchWaitMs] += this.uptimeMs() - beganMs;
   }
 
-  /** Gives up priority, so that another thread gets it. */
+  /** Releases latch priority if this thread has it, so that the next thread can get it. */
   leavePriority(): void {
     if (this.latchPriority.mine()) this.latchPriority.end();
   }

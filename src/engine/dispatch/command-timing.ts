@@ -1,27 +1,27 @@
 /**
- * How long commands take: INFO commandstats and latencystats, SLOWLOG, COMMANDLOG, HOTKEYS, and the LATENCY events
- * `command`, `fast-command` and `command-unblocking`. The execution paths reach it through call-statistics.ts;
- * only the durations of forwarded commands and of attached reads are reported directly.
+ * Measures command durations for INFO commandstats and latencystats, SLOWLOG, COMMANDLOG, HOTKEYS, and the LATENCY
+ * events `command`, `fast-command` and `command-unblocking`. The execution paths use this module through
+ * call-statistics.ts; only forwarded commands and attached reads report their durations directly.
  *
- * Two readings of the clock cost as much as a small command, so not every call is timed:
+ * Reading the clock twice costs as much as a small command, so not every call is timed:
  *
  *   exact    All calls of a command that is not *quick* (Redis's flag `fast`, or `isQuick` in its specification), and
  *            all calls that waited. The first WARM_CALLS of a quick command, also after CONFIG RESETSTAT. All calls
- *            while `needsEveryCall` is true, while HOTKEYS has a SAMPLE below 256, or while the thread is alert.
- *   sampled  One call in SAMPLE_EVERY of a quick command; it represents the others in the statistics.
+ *            while `needsEveryCall` is true, while HOTKEYS has a SAMPLE below 256, or while the thread is on alert.
+ *   sampled  One in SAMPLE_EVERY calls of a quick command. It represents the untimed calls in the statistics.
  *   large    An untimed call whose request and reply reach LARGE_CALL_BYTES. Size is what makes a quick command slow,
- *            so SLOWLOG and LATENCY get the time since the last clock reading, which is an upper bound.
- *   segment  The commands of a batch between two readings of the clock (Connection). The time that no timed command
- *            took was spent in untimed commands or in parsing. If it exceeds the limit of SLOWLOG or LATENCY, a quick
- *            command was slow. If the segment had one command, that is recorded; else the slow one is unknown, and the
- *            thread is *alert* for ALERT_MS: it times every call, so that it records the next slow one.
+ *            so SLOWLOG and LATENCY receive the time since the last clock reading, which is an upper bound.
+ *   segment  The commands of a batch between two clock readings by Connection. Time not accounted for by timed
+ *            commands was spent in untimed commands or in parsing. If it exceeds the SLOWLOG or LATENCY threshold, a
+ *            quick command was slow. If the segment contained one command, that command is recorded. Otherwise the
+ *            thread goes on *alert* for ALERT_MS: it times every call, in order to catch the next slow command.
  *
- * The time of a command does not include waiting for a latch or for another thread.
+ * A command's duration excludes time spent waiting for a latch or for another thread.
  *
- * Invariant 1: countdown[command id] is the number of calls until the next timed one; 0 if all calls are timed. An
- *              untimed call costs one decrement.
- * Invariant 2: an exact call counts once, a sample for all untimed calls. Otherwise slow calls, which are timed more
- *              often, would raise the mean.
+ * Invariant 1: countdown[command id] is the number of calls until the next timed call, or 0 if all calls are timed. An
+ * untimed call costs one decrement.
+ * Invariant 2: an exact call counts once, and a sample counts for all untimed calls. Otherwise slow calls, which are
+ * timed more often, would bias the mean.
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -43,12 +43,14 @@ import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 export const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
-/** A call whose request and reply have this many bytes is worth a clock reading. */
+/**
+ * A call is *large* if its request and reply total at least this many bytes. A large call justifies reading the clock.
+ */
 export const LARGE_CALL_BYTES = 16 * 1024;
 
 /**
- * Where a call comes from. `exec` and `script` are nested calls, whose time is also part of the outer command's time.
- * `unblocked` and `attached` have run earlier, possibly on another thread.
+ * The origin of a call. `exec` and `script` are nested calls, whose duration also counts toward the outer command.
+ * `unblocked` and `attached` calls are reported after they ran, possibly on another thread.
  */
 export const CALLER = { client: 0, exec: 1, script: 2, unblocked: 3, attached: 4 } as const;
 export type Caller = (typeof CALLER)[keyof typeof CALLER];
@@ -94,9 +96,9 @@ export class CommandTiming {
   private readonly commands: readonly CommandInfo[];
   private readonly deps: TimingDeps;
   private readonly uptimeMs: () => number;
-  /** Its shards are those of the last command. */
+  /** `held` lists the shards of the most recent command, to which its duration is attributed. */
   private readonly ctx: Pick<CommandContext, 'held' | 'heldCount'>;
-  /** One word: the id of the timed command that runs, plus one; or 0. */
+  /** A single Int32: the id of the running timed command plus one, or 0 if there is none. */
   private readonly running: Int32Array;
   private readonly samples: LoadSamples;
   private settingsEpoch = -1;
@@ -112,7 +114,7 @@ export class CommandTiming {
   /** True if all calls are timed. It is null until `choosePeriods` has run. */
   private timesAll: boolean | null = null;
   private alertUntilMs = 0;
-  /** The running segment: its start, and the time of its timed commands. */
+  /** The current segment: its start time, and the total duration of its timed commands. */
   private segmentBeganMs = 0;
   private segmentTimedMs = 0;
   private segmentCalls = 0;
@@ -138,7 +140,7 @@ export class CommandTiming {
     this.refresh();
   }
 
-  /** Reads the settings. Call it when their epoch has changed. */
+  /** Reloads the settings that affect timing. Call it when the settings epoch has changed. */
   refresh(): void {
     const { settings } = this.deps;
     this.settingsEpoch = settings.epoch;
@@ -172,8 +174,8 @@ export class CommandTiming {
   }
 
   /**
-   * Begins a timed call, after the countdown of its command went below 0. Returns the uptime for `end` or `stop`. If
-   * the call `followsReading` immediately, the clock is not read again.
+   * Starts timing a call whose command's countdown has dropped below 0. Returns the start time (uptime in ms) for `end`
+   * or `stop`. If `followsReading` is true, the last clock reading is reused as the start time.
    */
   begin(id: number, followsReading = false): number {
     this.running[0] = id + 1;
@@ -186,7 +188,7 @@ export class CommandTiming {
     return followsReading ? this.lastReadingMs : this.now();
   }
 
-  /** Begins an attempt of a command that has waited. Every such attempt is timed. Returns the uptime for `stop`. */
+  /** Starts timing an attempt of a waiting command. All such attempts are timed. Returns the start time for `stop`. */
   beginAttempt(command: CommandInfo): number {
     this.running[0] = command.id + 1;
     return this.now();
@@ -197,7 +199,7 @@ export class CommandTiming {
     return (this.lastReadingMs = this.uptimeMs());
   }
 
-  /** Returns the duration of a client's call in ms, for `record`. */
+  /** Stops timing a client's call. Returns its duration in ms, for `record`. */
   stop(began: number): number {
     const ms = this.now() - began;
     this.running[0] = 0;
@@ -223,13 +225,13 @@ export class CommandTiming {
     this.record(command, args, ms, this.isExact(command.id), client, replyBytes, caller);
   }
 
-  /** Ends an untimed call that has turned out to be large. Its duration is an estimate, so the means omit it. */
+  /** Records an untimed call that turned out to be large. Its duration is only an estimate, so averages exclude it. */
   endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
     // The estimate would include the script's own work. The script as a whole is always timed.
     if (caller === CALLER.script) return;
     const began = this.lastReadingMs;
     const ms = this.now() - began;
-    // The time stays unexplained for the segment, because an earlier command may have been the slow one.
+    // The estimate is not added to the segment's timed total, because an earlier command may have been the slow one.
     this.segmentHasEstimate = true;
     this.deps.commandStats.countIfSlow(command.id, ms * 1000);
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
@@ -248,9 +250,9 @@ export class CommandTiming {
     const { deps } = this;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
-    // An attached read occupies no worker.
+    // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
-    // A command that only concerns its session leaves the shards of an earlier command in `held`.
+    // Skip session-only commands: they do not update `held`, which still lists the shards of an earlier command.
     if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
       deps.shardLoads.add(this.ctx.held, this.ctx.heldCount, exact ? micros : micros * SAMPLE_EVERY);
     // As in Redis, a script is charged as a whole to the keys that it declares.
@@ -262,7 +264,7 @@ export class CommandTiming {
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 
-  /** Adds a call to those of SLOWLOG, LATENCY and COMMANDLOG whose threshold it reaches. */
+  /** Adds the call to SLOWLOG, LATENCY and COMMANDLOG, in each case only if it reaches the respective threshold. */
   recordOutlier(
     command: CommandInfo,
     args: Args,
@@ -290,7 +292,8 @@ export class CommandTiming {
     const { deps } = this;
     const micros = ms * 1000;
     const isSlow = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
-    // EXEC has the flag skip_slowlog, but it copies the long values of its reply after its commands have ended.
+    // EXEC has the flag skip_slowlog, but is logged if its reply is large: it copies large values into the reply after
+    // its commands have been timed.
     if (isSlow && ((command.flagBits & FLAG.skip_slowlog) === 0 || replyBytes >= LARGE_CALL_BYTES))
       this.addToSlowLog(command, args, micros, client);
     if (this.latencyThresholdMs > 0 && ms >= this.latencyThresholdMs)
@@ -303,7 +306,7 @@ export class CommandTiming {
     deps.slowLog.add(args, isSecret, micros, deps.nowMs(), client, slowLogLimits(deps.settings, 'slowlog-max-len'));
   }
 
-  /** Begins a segment at this uptime. `calls` is the number of commands that this thread has run. */
+  /** Starts a segment at `uptimeMs`. `calls` is the total number of commands that this thread has executed. */
   openSegment(calls: number, uptimeMs = this.uptimeMs()): void {
     this.checkForReset();
     this.segmentCalls = calls;
@@ -312,7 +315,9 @@ export class CommandTiming {
     this.segmentBeganMs = this.lastReadingMs = uptimeMs;
   }
 
-  /** Reports a clock reading. A caller that runs commands outside of segments must do so at least every millisecond. */
+  /**
+   * Supplies a clock reading. A caller that runs commands outside a segment must call this at least every millisecond.
+   */
   tick(uptimeMs: number): void {
     this.lastReadingMs = uptimeMs;
     this.checkForReset();
@@ -326,8 +331,8 @@ export class CommandTiming {
   }
 
   /**
-   * Ends the segment and returns the uptime in ms. `id` is the id of its last command if `args` still has that one,
-   * otherwise -1.
+   * Ends the segment, checks it for an untimed slow command, and returns the uptime in ms. `id` is the id of the
+   * segment's last command if `args` still contains that command's arguments, otherwise -1.
    */
   closeSegment(calls: number, id: number, args: Args, client: SlowLogClient): number {
     const now = this.uptimeMs();
@@ -336,7 +341,7 @@ export class CommandTiming {
     const slowMs = this.slowerThanMicros < 0 ? Number.POSITIVE_INFINITY : this.slowerThanMicros / 1000;
     const lateMs = this.latencyThresholdMs > 0 ? this.latencyThresholdMs : Number.POSITIVE_INFINITY;
     if (untimedMs < slowMs && untimedMs < lateMs) return now;
-    // All calls were timed, so the time was spent in parsing.
+    // If every call was timed or no command ran, the remaining time was spent in parsing.
     if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
       if (this.segmentTimedMs === 0 && !this.segmentHasEstimate)

@@ -1,4 +1,4 @@
-/** Creates all parts that run commands on one thread. The server's workers, tests and benchmarks use it. */
+/** Creates the components that execute commands on one thread. Used by the server's workers, tests and benchmarks. */
 
 import type { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -45,7 +45,7 @@ export interface WorkerDeps {
   shared: SharedMemory;
   access: ShardAccess;
   settings: CommandSettings;
-  /** The table of each shard with the clients that watch keys or wait for them. */
+  /** Each shard's interest table, which lists the clients that watch its keys or are blocked on them. */
   interests: readonly InterestTable[];
   journals: readonly Journal[];
   /** This thread's counters. */
@@ -73,21 +73,21 @@ export interface WorkerDeps {
   awaitJournal: ExecutorDeps['awaitJournal'];
   fail: ExecutorDeps['fail'];
   hidesUserData?: ExecutorDeps['hidesUserData'];
-  /** Creates what session commands see of the thread. */
+  /** Creates the ServerContext, through which session commands access this thread. */
   makeContext: (
     own: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
   ) => ServerContext;
-  /** Gets the duration of each eviction cycle, in ms. */
+  /** Called with the duration of each eviction cycle, in ms. */
   recordEviction?: (ms: number) => void;
-  /** Creates further sinks of records, besides the journals. It is called once for each CommandContext. */
+  /** Creates record sinks in addition to the journals. Called once for each CommandContext. */
   otherSinks?: () => RecordSink[];
   /** The replication stream, or null if there can be no replicas (tests). */
   replication?: StreamLog | null;
-  /** One word with the timed command that runs (CommandTiming). */
+  /** A single Int32 in which CommandTiming publishes the timed command that is currently running. */
   running?: Int32Array;
 }
 
-/** The parts that run commands on one thread. */
+/** The components that execute commands on one thread. */
 export interface Engine {
   readonly ctx: CommandContext;
   readonly executor: Executor;
@@ -99,16 +99,18 @@ export interface Engine {
   readonly dispatcher: Dispatcher;
   readonly evictor: Evictor;
   readonly localExpiries: LocalExpiries;
-  /** Lets `placement` decide about all commands. A feature calls it before the first one runs. */
+  /**
+   * Installs `placement`, which then decides whether this node may run each command. Call it before the first command.
+   */
   usePlacement(placement: Placement): void;
   /**
-   * Notes all replies in `ledger`, and holds what a transaction publishes until its commit. A feature calls it before
-   * the first command.
+   * Records all replies in `ledger`, and defers a transaction's pub/sub messages until the transaction commits. Call it
+   * before the first command.
    */
   useLedger(ledger: ReplyLedger): void;
 }
 
-/** Returns the parts that all executors of a thread share. */
+/** Creates the dependencies that all executors of a thread share. */
 export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
   const { access, shared, rings } = deps;
   return {
@@ -214,8 +216,8 @@ export function createWorker(deps: WorkerDeps): Engine {
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {
     ...deps.facts,
-    // A node that leads no shard cannot evict, and must still queue the commands of MULTI, because their leader
-    // decides.
+    // A node that leads no shard cannot evict. It must still queue commands after MULTI, because the leader makes the
+    // out-of-memory decision.
     overMemory: () => executor.memory.isRefusing() && ctx.placement?.leadsAny !== false,
     refuseGrowth: () => ctx.placement?.refuseGrowth() ?? null,
   };

@@ -1,14 +1,14 @@
 /**
- * Takes each command of this worker's clients through the gate, to its shards, and runs it.
+ * Checks each command from this worker's clients at the gate, routes it to its shards, and executes it.
  *
  *   dispatch ──► gate (gate.ts) ──► route (shard-router.ts) ──► Executor.execute ──► reply
  *                  │                                               │ latches busy
  *                  ▼ paused                                        ▼
  *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
  *
- * Invariant 1: a parked session runs no further command until its reply has come, so each client sees its commands run
- *              in order. It is in one place only: PausedCommands, WaitingCommands, ForwardedCommands, BlockedClients, a
- *              feature, or with the acceptor.
+ * Invariant 1: a parked session runs no further command until its reply has arrived, so each client's commands run in
+ * order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands, ForwardedCommands,
+ * BlockedClients, a feature, or the acceptor.
  */
 
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
@@ -81,7 +81,7 @@ const CLIENT = CALLER.client;
 const QUEUE_FULL = 'OOM there is no room for another queued command';
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
-/** With maxmemory, a hold begins only if this much more would fit. */
+/** With maxmemory, a pipeline batch starts only if at least this many bytes are still available. */
 const HOLD_BYTES = 64 * 1024;
 
 export interface DispatcherDeps {
@@ -99,9 +99,9 @@ export interface DispatcherDeps {
   counters: Float64Array;
   calls: CallStatistics;
   readyKeys: ReadyKeys;
-  /** The stream of changes, whose readers are woken after a batch. */
+  /** The change stream. The dispatcher wakes its readers after each batch. */
   stream: Pick<StreamLog, 'wakeFeeders'>;
-  /** It changes at run time. */
+  /** The worker that owns each shard. Ownership changes at run time. */
   owners: Pick<ShardOwners, 'ofShard'>;
 }
 
@@ -109,7 +109,7 @@ export interface DispatcherDeps {
 export class Dispatcher {
   /** With the setting `cross-shard ring`, commands of a single shard run on the worker that owns it. */
   ringMode = false;
-  /** It is null on a server that has all its data alone. */
+  /** Decides which commands this node may serve. Null on a server that serves all of its data by itself. */
   placement: Placement | null = null;
   readonly scripts: Scripts;
   readonly pipelineBatch: PipelineBatch;
@@ -135,7 +135,7 @@ export class Dispatcher {
   /** The worker that owns each shard. */
   private readonly ownerOf: Int32Array;
   private isNotifying = false;
-  /** The generation of PROCESS.state when this thread read the users. */
+  /** The generation bits of PROCESS.state at the time this thread last loaded the ACL users. */
   generation = 0;
 
   constructor(deps: DispatcherDeps) {
@@ -178,7 +178,7 @@ export class Dispatcher {
     });
   }
 
-  /** Runs a command. Returns ANSWERED, or PARKED. */
+  /** Runs a command. Returns ANSWERED if its reply is in the reply buffer, or PARKED if the reply follows later. */
   dispatch(session: Session, args: Args): DispatchResult {
     return this.dispatchCommand(session, this.commands.lookup(args), args);
   }
@@ -192,18 +192,19 @@ export class Dispatcher {
       if (ASSERTS_LATCHES) this.executor.latching.assertions.holdsNone('after a command');
       return result;
     } catch (error) {
-      // An error reply would deny a change that has begun or is done (rule "half a change ends the process").
+      // Rethrow if data changed or a latch is held: an error reply would wrongly claim that nothing changed
+      // (rule "half a change ends the process").
       if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latching.latches) >= 0) throw error;
       return this.answerFailure(session, command, error, start);
     }
   }
 
-  /** Answers a command that has thrown `error` without changing data. Its reply so far begins at `start`. */
+  /** Replaces the partial reply at `start` with an error, for a command that threw `error` without changing data. */
   private answerFailure(session: Session, command: Command | null, error: unknown, start: number): DispatchResult {
     const text = reportFailure(session, command, error);
     this.executor.batch.written.takeBack(this.reply, start);
     if (!session.parked && session.busyState === undefined) return this.replies.refuse(session, command, text, start);
-    // Another thread or node may still answer, so the client could not tell which reply belongs to which command.
+    // Close the connection: another thread or node may still reply, and the client could not match replies to commands.
     session.peer?.close();
     return PARKED;
   }
@@ -230,7 +231,7 @@ export class Dispatcher {
       this.executor.ctx.session = session;
     }
     if (session.readsStream) {
-      // Its acknowledgements pass in every state, also during CLIENT PAUSE.
+      // Acknowledgements from a reader of the change stream are accepted in every state, including CLIENT PAUSE.
       session.lastCommand = command.id;
       const refusal = refuseToStreamReader(command);
       if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
@@ -283,14 +284,14 @@ export class Dispatcher {
     return this.forward(session, command, args, shard);
   }
 
-  /** Answers a command that has not begun with an error. */
+  /** Rejects a command that has not started, with `error` as its reply. */
   refuse(session: Session, command: CommandInfo, error: string): DispatchResult {
     return this.replies.refuse(session, command, error, this.reply.pos);
   }
 
   /**
-   * Redirects a command to another node. Errors of form and rights come first: a stranger must not learn the addresses
-   * of the nodes.
+   * Replies with a redirect to another node. Validation and ACL errors take precedence, so that an unauthorized client
+   * cannot learn the addresses of the nodes.
    */
   private redirect(session: Session, command: Command, args: Args, start: number): DispatchResult {
     const refusal = refuseByForm(session, command, args);
@@ -300,15 +301,15 @@ export class Dispatcher {
   }
 
   /**
-   * Parks a request that the placement holds or must confirm. It runs from WaitingCommands, which keeps these checks
-   * off the usual path.
+   * Parks a request that the placement has delayed or must confirm under the latches. WaitingCommands runs it later,
+   * which keeps these checks off the hot path.
    */
   private parkForPlacement(session: Session, command: Command, args: Args): typeof PARKED {
     this.waiting.add(session, command, args, session.tracking !== null && this.consumeTrackingChoice(session));
     return PARKED;
   }
 
-  /** Reloads the users after rights have changed, before this thread runs the next command. */
+  /** Reloads the ACL users after they have changed. Must run before this thread's next command. */
   renew(bits: number): void {
     this.server.users.sync();
     this.generation = bits & GENERATION_BITS;
@@ -319,7 +320,7 @@ export class Dispatcher {
     return this.calls.allowsBatches && this.evictor.hasCapacity(HOLD_BYTES);
   }
 
-  /** Counts commands of one shard, for INFO and for the routing of connections. */
+  /** Counts `commands` single-shard commands on `shard`, for INFO and for assigning connections to workers. */
   countUse(session: Session, shard: number, commands: number): void {
     const owner = this.ownerOf[shard];
     this.counters[SINGLE_SHARD_COMMANDS] += commands;
@@ -338,11 +339,14 @@ export class Dispatcher {
     return this.ringMode && this.placement === null && this.ownerOf[shard] !== this.transport.worker;
   }
 
-  /** Runs a command while a slow script runs on this thread. Only few commands may: the others get BUSY, or LATER. */
+  /**
+   * Dispatches a command while a slow script is running on this thread. Only a few commands may run. The others get a
+   * BUSY error, or the result LATER, which defers them until the script has finished.
+   */
   dispatchInScript(session: Session, args: Args): DispatchResult {
     const command = this.commands.lookup(args);
     const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
-    // EXEC and DISCARD need latches to end the watches.
+    // EXEC and DISCARD need latches to remove the client's watches, so they must wait for the script.
     if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
     const { ctx } = this.executor;
     const running = ctx.session;
@@ -350,19 +354,19 @@ export class Dispatcher {
     try {
       return this.checkAndRun(session, command, args);
     } catch (error) {
-      // The latches that this thread holds are those of the script, and no command that runs now changes data.
+      // Any latches that this thread holds belong to the script, and no command that is allowed here changes data.
       return this.answerFailure(session, command, error, start);
     } finally {
       ctx.session = running;
     }
   }
 
-  /** Returns the flags of a command. Those of a script depend on its shebang line. */
+  /** Returns a command's flags. For a script, they depend on its shebang line. */
   private flagsOf(command: Command, args: Args): number {
     return flagsWithScript(this.server.scripting, command, args);
   }
 
-  /** Runs a script, or a command of a client with a mode. */
+  /** Runs a script, or a command under CLIENT ONCE or CLIENT SNAPSHOT, as an atomic batch. */
   private runAsBatch(
     session: Session,
     command: Command,
@@ -381,14 +385,14 @@ export class Dispatcher {
     return this.replies.finish(session, command, start);
   }
 
-  /** Returns true if the keys that the command reads must be tracked. Uses up the client's CLIENT CACHING. */
+  /** Returns true if the keys that the command reads must be tracked, and resets the client's CLIENT CACHING choice. */
   private consumeTrackingChoice(session: Session): boolean {
     const { tracks } = session;
     session.tracking!.caching = null;
     return tracks;
   }
 
-  /** Handles a command after MULTI, EXEC included. Returns RUN for a command that runs at once. */
+  /** Handles a command received after MULTI, including EXEC. Returns RUN if the command is not queued but runs now. */
   private inMulti(
     session: Session,
     command: Command,
@@ -406,7 +410,8 @@ export class Dispatcher {
     this.evictor.ensureCapacityFor(command, args, session.db);
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
-    // A shutdown refuses only EXEC: another node may still run the transaction.
+    // During a shutdown, only EXEC is rejected and queuing continues, because another node may still run the
+    // transaction.
     let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
     if (isHeld) state = whileSlotWaits(state);
     const refusal = refuseByFlags(flags, this.facts, state);
@@ -464,7 +469,7 @@ export class Dispatcher {
   }
 
   private forward(session: Session, command: Command, args: Args, shard: number): typeof PARKED {
-    // A placement needs the session, which stays on this worker.
+    // Do not forward: the placement needs the session, which exists only on this worker.
     if (this.placement !== null) return this.wait(session, command, args);
     const owner = this.ownerOf[shard];
     // The command runs here if the shard has just moved to this worker, or if it is too long for a message.
@@ -480,7 +485,9 @@ export class Dispatcher {
 
   // ---- other workers
 
-  /** This worker owes the others nothing, and expects nothing from them. */
+  /**
+   * True if this worker has no waiting, forwarded or blocked commands and no pending messages from or to other workers.
+   */
   get isIdle(): boolean {
     const { waiting, forwarded, blocked, readyKeys, transport } = this;
     return waiting.isEmpty && forwarded.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
@@ -497,8 +504,8 @@ export class Dispatcher {
   }
 
   /**
-   * Ends the waiting of the clients that were served. Those of this worker run their next commands at once, which can
-   * serve others.
+   * Delivers the replies of blocked clients that were served. This worker's clients run their next commands
+   * immediately, which can serve further blocked clients.
    */
   private notifyServed(): void {
     const { outgoing } = this.blocked;
@@ -514,8 +521,8 @@ export class Dispatcher {
   }
 
   /**
-   * Handles messages of other workers and retries commands that wait. Call it when this thread is woken. Returns true
-   * if there is more to do.
+   * Handles messages from other workers and retries waiting commands. Call it when this thread is woken. Returns true
+   * if more messages are pending.
    */
   poll(): boolean {
     this.transport.receive(this.onMessage);
@@ -527,7 +534,7 @@ export class Dispatcher {
   }
 
   private readonly onMessage = (kind: number, buf: Buffer, start: number, end: number): void => {
-    // The sender may have changed both since this thread woke, and the commands of its message must see that.
+    // The sender may have changed settings or ACL users since this thread woke up. Its commands must see those changes.
     this.server.settings.refresh();
     this.server.users.sync();
     if (kind === MESSAGE.reply) this.forwarded.onReply(buf, start, end);

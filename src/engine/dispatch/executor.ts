@@ -1,15 +1,15 @@
 /**
- * Runs data commands: takes the latches, sets the time, runs the handler, publishes the records.
+ * Executes data commands: acquires the latches, sets the time, runs the handler, and publishes the records.
  *
  *   execute ──► latches ──► is the state still the one that the gate saw? ──► runCommand ──► publish ──► release
  *                                                      reserve memory, run the handler, signal keys, stage effects
  *
- * A read first tries to share its latches (shared-reads.ts). Every other data command goes through `runCommand`: also
- * those of pipelines (hold.ts), of EXEC and scripts (atomic-batch.ts), and of blocked clients (ready-keys.ts).
+ * A read first tries shared latches (shared-reads.ts). Every other data command goes through `runCommand`, including
+ * those of pipeline batches, EXEC and scripts (atomic-batch.ts), and blocked clients (ready-keys.ts).
  *
- * Invariant 1: `execute` returns with no latch held, also after an error of the handler.
- * Invariant 2: if a handler fails after its first change, the shard is unusable and the process ends
- *              (rule "half a change ends the process").
+ * Invariant 1: `execute` returns with no latch held, even if the handler throws.
+ * Invariant 2: if a handler throws after its first change, the shard is unusable and the process terminates
+ * (rule "half a change ends the process").
  */
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
@@ -55,7 +55,7 @@ import { ShardTime } from './shard-time.ts';
 import { SharedReads } from './shared-reads.ts';
 import { KeyLocks } from './waiting/key-locks.ts';
 
-// A constant of this module is an immediate in compiled code, but a field of an imported object is not.
+// V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.
 const NEWEST_MS = SHARD_F64.newestMs;
 const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const MIN_REFUSED_BYTES = MIN_REFUSED_VALUE_BYTES;
@@ -68,15 +68,15 @@ const STORED_STATE_BITS = PROCESS_BITS;
 const VERSIONING = PROCESS.versioning;
 const LATCH_COMMANDS = COUNTER.latchCommands;
 
-/** Memory reserved for a write besides its arguments: growth of the table, a heap page, small results. */
+/** Memory reserved for a write in addition to its arguments: for table growth, a heap page, and small results. */
 const SLACK_BYTES = 1 << 20;
-/** The largest of these blocks: a page of the table with its header. */
+/** The largest single block allocated from SLACK_BYTES: a table page with its header. */
 const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
-/** Memory that commands with the flag `denyoom` leave to the others (EXPIRE, RENAME, LTRIM …). */
+/** Memory that `denyoom` commands must leave free for other writes (EXPIRE, RENAME, LTRIM …). */
 const EMERGENCY_BYTES = 1 << 20;
 
 export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
-  /** Returns true if the errors of records must not name keys. Without it they do. */
+  /** Returns true if error messages about records must omit key names. Defaults to false. */
   hidesUserData?: () => boolean;
   commands: CommandTable;
   journals: readonly Journal[];
@@ -86,18 +86,15 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps {
   hasher: HalfSipHash;
   interests: readonly InterestTable[];
   versions: readonly ShardVersions[];
-  /** The batch effects of another executor whose commands are in the same batches. */
+  /** Another executor's BatchEffects, to be shared if both executors run commands of the same batches. */
   batch?: BatchEffects;
   /** The memory budget, which the executors of a thread share. */
   memory: MemoryBudget;
-  /**
-   * Wakes this thread when the journal has caught up. `positions` has pairs of shard and position that must be synced
-   * soon.
-   */
+  /** Wakes this thread when the journal has caught up. `positions` lists (shard, position) pairs to sync soon. */
   awaitJournal: (positions?: readonly number[]) => void;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
-  /** Makes this thread maintain the shards that are ahead of the clock, and then wakes it. */
+  /** Schedules maintenance of the shards whose time is ahead of the system clock, and wakes this thread afterwards. */
   awaitShardTime?: () => void;
 }
 
@@ -115,7 +112,7 @@ export class Executor {
   readonly versioned: VersionedCommands;
   readonly awaitJournal: (positions?: readonly number[]) => void;
   readonly f64s: readonly Float64Array[];
-  /** The clock time of the batch, in unix ms. */
+  /** The system clock reading for the current batch, in unix ms. */
   clockMs = 0;
   readonly time: ShardTime;
   /** True if a shard of the operation is ahead of the clock (shard-time.ts). `enterShards` sets it. */
@@ -127,7 +124,7 @@ export class Executor {
   private readonly headers: readonly ShardHeader[];
   private readonly stateWords: Int32Array;
   private readonly fail: (error: unknown) => never;
-  /** The error if `reserve` returned false. */
+  /** The error reply to send after `reserve` has returned false. */
   private capacityError: string = ERR.OOM;
   /** The result of `mutations` when the running handler began, or -1 outside of handlers. */
   private mutationsBefore = -1;
@@ -190,7 +187,7 @@ export class Executor {
     return result;
   }
 
-  /** Runs a command under its latches and releases them. Only with `isShared` can it return NEEDS_LATCHES. */
+  /** Runs a command whose latches are held, then releases them. Can return NEEDS_LATCHES only if `isShared`. */
   private runLatched(
     command: Command,
     args: Args,
@@ -220,7 +217,7 @@ export class Executor {
     this.ctx.stepsResult = stepsResult;
   }
 
-  /** Begins the operation of one command under exclusive latches. Unless it returns DONE, the command must wait. */
+  /** Begins a single-command operation under exclusive latches. Any result but DONE means the command must wait. */
   beginExclusive(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): ExecutionResult {
     const now = this.enterShards();
     if (this.isAhead && this.waitsForTime(command.isWrite, now)) return BUSY;
@@ -246,8 +243,8 @@ export class Executor {
   // ---- latches
 
   /**
-   * Acquires the latches of `ctx.held` exclusively, and checks that the state is still `gateBits`. An operation that
-   * `writes` first waits for journals that lag. The latches are held only after DONE.
+   * Acquires the latches of `ctx.held` exclusively, and checks that the server state still equals `gateBits`. If
+   * `writes` is true and a journal lags, returns BUSY. The latches are held only if the result is DONE.
    */
   acquire(writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { latching } = this;
@@ -267,17 +264,14 @@ export class Executor {
   acquireShared(gateBits: number, attempt: Attempt): ExecutionResult | typeof NEEDS_LATCHES {
     if (!this.sharedReads.isAllowed) return NEEDS_LATCHES;
     if (!attempt.waits) return this.latching.acquire(true) ? this.checkState(gateBits, attempt) : BUSY;
-    // `confirm` stores the time in the shards.
+    // `confirm` writes the time to the shards, so it needs exclusive latches.
     if (attempt.priority || attempt.confirm !== null || !this.latching.shareIfFree()) return NEEDS_LATCHES;
     return this.checkState(gateBits, attempt);
   }
 
   // ---- the common path of all commands
 
-  /**
-   * Notes that the operation has latched this shard, so that its replies may have to wait for the shard's journal. Call
-   * it after `ctx.begin`.
-   */
+  /** Records that the operation uses `shard`, so replies may have to wait for its journal. Call after `ctx.begin`. */
   touch(shard: number): void {
     this.batch.touch(shard, this.shown.atStart(shard));
   }
@@ -318,7 +312,7 @@ export class Executor {
     } catch (error) {
       if (this.hasHandlerChanged) this.poison(error);
       this.mutationsBefore = -1;
-      // A look-up may have removed something that had expired.
+      // A key lookup may have deleted expired data, and that deletion must still be recorded.
       ctx.stageEffects(null);
       large.dropReplies(pinned);
       this.answerFailure(error, reply, start, command);
@@ -329,11 +323,11 @@ export class Executor {
     return this.mutations() !== this.mutationsBefore || this.ctx.hasExplicitEffects;
   }
 
-  /** Returns true if an exception would end the process now (rule "half a change ends the process"). */
+  /** Returns true if an exception thrown now would terminate the process (rule "half a change ends the process"). */
   readonly mustFinish = (): boolean =>
     this.mutationsBefore < 0 ? heldByMe(this.latching.latches) >= 0 : this.hasHandlerChanged;
 
-  /** Publishes the staged effects and notifies clients of changed keys. Returns false if there were none. */
+  /** Publishes the staged effects and notifies clients of changed keys. Returns false if no effects were staged. */
   publish(): boolean {
     try {
       return this.ctx.publish();
@@ -351,15 +345,15 @@ export class Executor {
   }
 
   /**
-   * Reserves memory for all arguments in each held shard, and space in the journal. Commands with the flag `denyoom`
-   * leave EMERGENCY_BYTES to the others; a command that only frees memory runs without a reservation. On failure it
-   * returns false, and `capacityError` has the error.
+   * Reserves memory for all arguments in each held shard, and space in the journal. `denyoom` commands must also leave
+   * EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. On failure, returns false
+   * and stores the error in `capacityError`.
    */
   private reserve(command: Command, args: Args): boolean {
     const ctx = this.ctx;
     const frame = args.ends[args.count - 1] - args.starts[0];
     const deniable = (command.flagBits & DENY_OOM) !== 0;
-    // Long values that are copied or built already count as used memory, but belong to this command.
+    // This command's large values that are already copied or built count as used memory, so exclude them here.
     if (
       deniable &&
       this.memory.maxBytes !== 0 &&
@@ -388,7 +382,7 @@ export class Executor {
     return true;
   }
 
-  /** Returns how much of a long command is recorded in a shard. Journals take that memory, so it must not multiply. */
+  /** Returns the bytes of a large command that go to one shard's journal, so that not every shard reserves all. */
   private recordBytesIn(shard: number, command: Command, args: Args, frameBytes: number): number {
     const { heldCount, shardOfArg } = this.ctx;
     const step = command.spec.argumentsPerKey;
@@ -402,8 +396,8 @@ export class Executor {
   }
 
   /**
-   * Returns true if a client's arguments exceed maxmemory, or one of them the memory rule of the key before it. Storing
-   * that would evict all other keys, and then its own.
+   * Returns true if a client's arguments exceed maxmemory, or an argument exceeds the memory rule of the preceding key.
+   * Storing such a value would evict all other keys, and then the new key itself.
    */
   private neverFits(command: Command, args: Args, frameBytes: number): boolean {
     const { ctx, router } = this;
@@ -426,18 +420,18 @@ export class Executor {
   }
 
   /**
-   * Marks the held shards as unusable and ends the process, because a command failed after its first change
+   * Marks the held shards as unusable and terminates the process, because a command failed after its first change
    * (rule "half a change ends the process").
    */
   poison(error: unknown): never {
     const ctx = this.ctx;
-    // The caller of a replay ends the process with the name of the record. At this mark, the acceptor could do so first
-    // and without it.
+    // During a replay, the caller terminates the process with a message that names the record. If the shards were
+    // marked, the acceptor could terminate it first, without that message.
     if (!ctx.replaysRecords) for (let i = 0; i < ctx.heldCount; i++) this.headers[ctx.held[i]].i32[SHARD.poisoned] = 1;
     this.fail(error);
   }
 
-  /** Replaces the reply from `start` on by the error that the handler has thrown. */
+  /** Discards the reply from offset `start` and writes the error that the handler threw instead. */
   answerFailure(error: unknown, reply: ReplyWriter, start: number, command: Command): void {
     reply.rewind(start);
     if (error instanceof CommandError) error.writeTo(reply);
@@ -474,7 +468,7 @@ export class Executor {
     }
   }
 
-  /** Works like recordReads for a command that this thread forwards to another worker. */
+  /** Like `recordReads`, for a command that this thread forwards to another worker. */
   rememberReads(command: Command, args: Args, reads: ReadTracking, listener: Listener): void {
     if ((command.flagBits & READONLY) === 0) return;
     const { ctx, router } = this;
@@ -486,8 +480,8 @@ export class Executor {
   }
 
   /**
-   * Lets the durability rule of each key decide whether the reply waits for a sync (rule "durable before visible",
-   * rule "durability by key").
+   * Like `touch`, but each key's durability rule decides whether the reply waits for an fsync
+   * (rule "durable before visible", rule "durability by key").
    */
   touchRuled(command: Command, args: Args): void {
     const { ctx, router, batch } = this;
@@ -499,8 +493,8 @@ export class Executor {
   // ---- time
 
   /**
-   * Returns the time of the command, which is never before the last one of its shards (rule "time per shard"). The
-   * latches must be held.
+   * Sets and returns the operation's time in unix ms: the clock or the latest time of the held shards, whichever is
+   * later (rule "time per shard"). The latches must be held.
    */
   enterShards(): number {
     const { f64s } = this;
@@ -517,14 +511,14 @@ export class Executor {
     return now;
   }
 
-  /** A journal is replayed at time 0, whatever the clock shows. */
+  /** True while a journal is being replayed. A replay runs at time 0, regardless of the system clock. */
   private get isReplay(): boolean {
     return this.ctx.replaysRecords && !this.ctx.obeysUpstream;
   }
 
   /**
-   * Continues enterShards if a shard's time is far from the clock of the batch: the shard was idle, the batch is old,
-   * or the clock was set.
+   * The slow path of `enterShards`, for a shard whose time is far from the batch's clock reading: the shard was idle,
+   * the reading is old, or the system clock was changed.
    */
   private enterByClock(): number {
     const { ctx, time } = this;
@@ -537,7 +531,7 @@ export class Executor {
     }
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
-      // The old time must not spread to shards that follow the clock again.
+      // Do not propagate the time from before the clock change to shards that already follow the new clock.
       if (time.isAhead(shard) && !time.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
       ctx.spaces[shard].clock = this.usageBits();
     }
@@ -545,9 +539,9 @@ export class Executor {
   }
 
   /**
-   * Returns true if an operation whose shards are ahead of the clock must wait, at the unix time `now`. A write must,
-   * because its expiry times would count from the old time. After true the caller releases the latches, and this thread
-   * will be woken.
+   * Returns true if an operation at unix time `now` must wait because its shards are ahead of the clock. Writes must
+   * wait, because their expiry times would be based on the old time. If true, the caller must release the latches, and
+   * this thread is woken later.
    */
   waitsForTime(writes: boolean, now: number): boolean {
     if (this.time.appliesRecords || !(writes || this.time.hidesLiveKeys(now))) return false;
@@ -561,14 +555,14 @@ export class Executor {
     const clock = this.usageBits();
     for (let i = 0; i < ctx.heldCount; i++) {
       const shard = ctx.held[i];
-      // The time changes once a millisecond. A store would take the cache line from the other workers with every
-      // command.
+      // The time changes only once per millisecond. Storing it for every command would invalidate the cache line for
+      // the other workers.
       if (f64s[shard][NEWEST_MS] !== now) f64s[shard][NEWEST_MS] = now;
       ctx.spaces[shard].clock = clock;
     }
   }
 
-  /** Returns the usage bits of keys that are used now. */
+  /** Returns the LRU/LFU clock value to store in keys that are accessed now. */
   usageBits(): number {
     const { usage } = this;
     return usage.clockAt(usage.seconds);
@@ -577,9 +571,8 @@ export class Executor {
   // ---- what may have changed since the gate
 
   /**
-   * Returns true if writes must wait for a journal, because too much is not written yet
-   * (rule "nothing fails under a latch"), or not synced for too long (rule "written before the reply"). Tries to write
-   * first.
+   * Returns true if writes must wait because a journal has too much unwritten data (rule "nothing fails under a latch")
+   * or its fsync is overdue (rule "written before the reply"). First tries to write the pending data.
    */
   journalLags(): boolean {
     const { held, heldCount, records } = this.ctx;
@@ -594,14 +587,14 @@ export class Executor {
   }
 
   /**
-   * Has this thread woken when writes can go on, after `journalLags` returned true. A reader of the stream that has
-   * caught up wakes all workers unasked.
+   * After `journalLags` returned true, arranges for this thread to be woken when writes can resume. If the change
+   * stream lags, no request is needed: its reader wakes all workers when it has caught up.
    */
   private awaitSinks(): void {
     if (this.ctx.records.stream?.isBehind() !== true) this.awaitJournal();
   }
 
-  /** Repeats the admission under the latches (rule "decide under the latch"). Releases the latches after a failure. */
+  /** Rechecks admission under the latches (rule "decide under the latch"). On failure, releases them: GATE. */
   private checkState(gateBits: number, { confirm }: Attempt): ExecutionResult {
     if (this.isStateUnchanged(gateBits) && (confirm === null || confirm())) return DONE;
     this.latching.release();
@@ -613,23 +606,21 @@ export class Executor {
     return this.stateWords[STATE_WORD] === (gateBits & STORED_STATE_BITS);
   }
 
-  /** True if commands may have to wait for blocked clients or locked keys in a held shard. It follows `ctx.begin`. */
+  /** True if a held shard has unserved blocked clients or locked keys, which can delay commands. Set by `ctx.begin`. */
   get hasObstacles(): boolean {
     return (this.ctx.listening & OBSTACLES) !== 0;
   }
 
   /**
-   * Returns true if the time and the interest of a held shard are still those of `ctx.begin`. Serving blocked clients
-   * can change both.
+   * Returns true if a held shard's time is unchanged and no interest flag has been added since `ctx.begin`. Serving
+   * blocked clients can cause either.
    */
   isShardUnchanged(shard: number): boolean {
     const { nowMs, listening, headerWords } = this.ctx;
     return this.f64s[shard][NEWEST_MS] === nowMs && (headerWords[shard][SHARD.interest] & ~listening) === 0;
   }
 
-  /**
-   * Releases the latches, because blocked clients must be served first in a held shard (rule "serve before release").
-   */
+  /** Releases the latches so that a held shard's blocked clients are served first (rule "serve before release"). */
   giveWay(): ExecutionResult {
     this.latching.release();
     return GATE;
@@ -641,13 +632,13 @@ export class Executor {
     if (command.firstValue === 0) return false;
     const frame = args.ends[args.count - 1] - args.starts[0];
     if (frame <= MAX_LATCHED_BYTES || this.large.active) return false;
-    // While the copy of a value that `reserve` will refuse exists, other threads would evict keys for it.
+    // Do not copy a value that `reserve` will reject: other threads would evict keys while the copy exists.
     return frame < MIN_REFUSED_BYTES || this.ctx.isRecord || frame <= this.ctx.shardLimits.maxBytesOf(-1);
   }
 
   /**
-   * Works like `acquire` for a command with long values: allocates private blocks under the latches, copies the values
-   * without latches, and acquires the latches again. If memory is short, the command replies with the error later.
+   * Like `acquire`, for a command with large values: allocates private blocks under the latches, copies the values
+   * without latches, and reacquires the latches. If memory runs out, the command replies with an error later.
    */
   private acquireWithLargeValues(
     command: Command,
@@ -665,7 +656,7 @@ export class Executor {
     const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= MIN_HUGE_VALUE_BYTES);
     if (command.spec.storedValues!.replaces?.(args) === true)
       for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db);
-    // An announcement can use up the snapshot memory, which changes the state.
+    // `huge.announce` can exhaust the snapshot memory, which changes the server state.
     if (this.checkState(gateBits, attempt) !== DONE) return GATE;
     for (const arg of hugeArgs) huge.prepare(shardOf(arg), args.length(arg));
     for (const arg of valueArgs) if (!this.large.prepare(ctx.spaces[shardOf(arg)].arena, args, arg)) break;
@@ -676,8 +667,8 @@ export class Executor {
   }
 
   /**
-   * Copies long values into the reply, and frees unused private blocks. Call it after the latches are released. If the
-   * operation `hasChanged` data, a failure cuts the reply, because an error would deny the change.
+   * Copies large values into the reply and frees unused private blocks. Call it after releasing the latches. On
+   * failure, a reply is truncated if `hasChanged`, because an error would wrongly claim that nothing changed.
    */
   finishLarge(reply: ReplyWriter, start: number, command: Command, hasChanged = command.isWrite): void {
     try {

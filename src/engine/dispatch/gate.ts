@@ -1,9 +1,10 @@
 /**
- * The checks before a command runs, in the order of Redis: unknown command, arity, authentication, memory, state of the
- * server. Handlers repeat none of them. A waiting command passes the checks of the state again.
+ * The gate: the admission checks before a command runs, in the same order as in Redis: unknown command, arity,
+ * authentication, memory, server state. Handlers do not repeat them. A waiting command passes the server state checks
+ * again before each attempt.
  *
- * The last section decides which execution path a command may take. Those functions never refuse a command: one that
- * fails them runs as a single command, and gets its error there.
+ * The last section decides which execution paths a command is eligible for. Those functions never reject a command: an
+ * ineligible command runs as a single command, and any error is reported there.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -41,12 +42,14 @@ const FEW_REPLICAS = 'NOREPLICAS Not enough good replicas to write.';
 const STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
 const SHUTTING_DOWN = 'ERR Skein is shutting down';
 const TOO_BIG_FOR_HEAP = 'OOM the arguments of this command need more memory than the heap limit allows';
-/** So few arguments cannot fill the heap, because Node.js keeps strings of more than a megabyte outside it. */
+/**
+ * Up to this many arguments cannot exhaust the heap, because Node.js stores strings over a megabyte outside the heap.
+ */
 const FEW_ARGUMENTS = 16;
 const ARGUMENT_HEAP_BYTES = 256;
 const DISK_BITS = STATE.diskBroken | STATE.saveFailed;
 
-/** What the gate needs to know of the process. */
+/** The process state that the gate reads. */
 export interface ThreadFacts {
   /** Returns the current bits of STATE. */
   stateBits(): number;
@@ -62,7 +65,7 @@ export interface GateFacts extends ThreadFacts {
   refuseGrowth(): string | null;
 }
 
-/** The fast path of `refuseByForm`: returns true if no check can fail, and the client is not in MULTI. */
+/** The fast path of `validateRequest`: returns true if none of its checks can fail and the client is not in MULTI. */
 export function skipsFormChecks(session: Session, command: Command, args: Args): boolean {
   return (
     command.isPlain &&
@@ -75,8 +78,8 @@ export function skipsFormChecks(session: Session, command: Command, args: Args):
 }
 
 /**
- * Returns false if the dispatcher will refuse the command for its form or the user's rights, or will queue it. Unlike
- * `refuseByForm` it has no side effects, such as an entry in ACL LOG.
+ * Returns false if the dispatcher will reject the command as malformed or unauthorized, or will queue it in MULTI.
+ * Unlike `validateRequest`, it has no side effects such as an ACL LOG entry.
  */
 export function isWellFormed(session: Session, command: CommandInfo, args: Args): boolean {
   const { multi, user } = session;
@@ -87,7 +90,10 @@ export function isWellFormed(session: Session, command: CommandInfo, args: Args)
   return mayRun(user, command, args, session.db);
 }
 
-/** Runs the checks that depend only on the command and the connection. Returns the error or null. */
+/**
+ * Runs the checks that depend only on the command and the connection, such as arity, authentication and ACL
+ * permissions. Returns the error reply, or null if the command passes.
+ */
 export function refuseByForm(session: Session, command: CommandInfo | null, args: Args): string | null {
   if (command === null) {
     if (isHttpRequest(args)) turnAway(session);
@@ -107,8 +113,8 @@ export function refuseByForm(session: Session, command: CommandInfo | null, args
 }
 
 /**
- * Returns true if the arguments are too big for the heap. Commands about the connection or the server make strings of
- * their arguments. Data commands do not, and scripts count their own memory.
+ * Returns true if the arguments are too large for the JavaScript heap. Only connection and server commands convert
+ * their arguments to strings. Data commands do not, and scripts account for their own memory.
  */
 function exceedsHeap(command: CommandInfo, args: Args): boolean {
   if (!command.hasSessionHandler || command.isScript) return false;
@@ -116,15 +122,18 @@ function exceedsHeap(command: CommandInfo, args: Args): boolean {
 }
 
 /**
- * Returns the error or null. With RESP2, a client with subscriptions can run few commands, because replies would look
- * like messages.
+ * Returns the error for a command that a client with subscriptions may not run, or null. RESP2 allows only a few
+ * commands in that state, because replies would be indistinguishable from pub/sub messages.
  */
 export function refuseToSubscriber(session: Session, command: CommandInfo): string | null {
   if (session.resp === 3 || command.spec.forSubscribers === true) return null;
   return `ERR Can't execute '${command.fullName}': ${ONLY_SUBSCRIBERS}`;
 }
 
-/** Returns the error or null. The connection of a replica carries the stream, and only acknowledgements come back. */
+/**
+ * Returns the error for any command other than REPLCONF from a replica, or null. A replica's connection carries the
+ * replication stream, and only acknowledgements may come back.
+ */
 export function refuseToStreamReader(command: CommandInfo): string | null {
   if (command.fullName === 'replconf') return null;
   return !command.hasDataHandler
@@ -133,8 +142,8 @@ export function refuseToStreamReader(command: CommandInfo): string | null {
 }
 
 /**
- * Clears the role from the state bits while a request waits for its slot: a replica holds the slots that it has won
- * until it is their master.
+ * Clears the read-only and stale bits for a request that is waiting for its slot. A replica that has won slots in a
+ * failover delays requests for them until it has become their master, instead of rejecting the requests.
  */
 export function whileSlotWaits(bits: number): number {
   return bits & ~(STATE.readOnly | STATE.stale);
@@ -144,8 +153,8 @@ export function whileSlotWaits(bits: number): number {
  * Runs the checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null.
  */
 export function refuseByState(command: CommandInfo, facts: GateFacts, bits: number): string | null {
-  // This includes commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are
-  // replayed.
+  // Reject even data commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are
+  // being replayed.
   if (refusesFor(STATE.loading, bits) && command.hasDataHandler) return LOADING;
   if ((bits & DISK_BITS) !== 0 && command.spec.reportsDiskErrors === true) {
     const refusal = diskRefusal(facts, bits);
@@ -154,7 +163,10 @@ export function refuseByState(command: CommandInfo, facts: GateFacts, bits: numb
   return refuseByFlags(command.flagBits, facts, bits);
 }
 
-/** Works like refuseByState for flags: those of EXEC with all queued commands, or those of a command that is queued. */
+/**
+ * Like `refuseByState`, but takes command flags: those of a command being queued, or for EXEC the combined flags of all
+ * queued commands.
+ */
 export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number): string | null {
   if ((flagBits & FLAG.denyoom) !== 0 && facts.overMemory()) return ERR.OVER_MAXMEMORY;
   if (bits === 0) return null;
@@ -179,33 +191,35 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
   return null;
 }
 
-/** Returns true if this kind of load is under way, and commands do not wait for it. */
+/** Returns true if `loadingBit` is set and commands get a LOADING error instead of waiting for the load to finish. */
 function refusesFor(loadingBit: number, bits: number): boolean {
   return (bits & loadingBit) !== 0 && !waitsForLoad(bits);
 }
 
 /**
- * Returns true if commands wait for a brief load. They do not during a slow script: its thread would not resume a
- * waiting SCRIPT KILL.
+ * Returns true if commands wait for a brief load instead of failing. They never wait during a slow script, because the
+ * script's thread would not resume a waiting SCRIPT KILL.
  */
 function waitsForLoad(bits: number): boolean {
   return (bits & (STATE.briefLoad | BUSY_BITS)) === STATE.briefLoad;
 }
 
-/** Returns the error for commands that would show or need data which may be old, or null. */
+/** Returns the MASTERDOWN error if the data may be stale and the command lacks the flag `stale`, otherwise null. */
 export function refuseStale(flagBits: number, bits: number): string | null {
   return (bits & STATE.stale) !== 0 && (flagBits & FLAG.stale) === 0 ? STALE : null;
 }
 
-/** Returns the error for writes while the disk fails, or null. */
+/**
+ * Returns the MISCONF error for writes after an AOF write or an RDB save has failed, or null if writes may continue.
+ */
 function diskRefusal(facts: GateFacts, bits: number): string | null {
   if ((bits & STATE.diskBroken) !== 0) return MISCONF_DISK + facts.diskErrorText();
   return facts.stopsWritesAfterFailedSave() ? MISCONF_SNAPSHOT : null;
 }
 
 /**
- * Returns the error that replaces the reply to a write which has run, but is not on disk. Its code is not MISCONF,
- * because that means that the command has not run and can be sent again.
+ * Returns the error that replaces the reply to a write that was executed but could not be written to disk. Its code is
+ * not MISCONF, which tells a client that the command was not executed and can be retried.
  */
 export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;
@@ -216,7 +230,7 @@ export function isPaused(flagBits: number, bits: number): boolean {
   if ((bits & WAIT_BITS) === 0) return false;
   if ((bits & STATE.pausedAll) !== 0 || waitsForLoad(bits) || (flagBits & FLAG.write) !== 0) return true;
   if ((flagBits & FLAG.may_replicate) === 0) return false;
-  // Snapshot memory delays scripts, which may write, but not PUBLISH.
+  // Exhausted snapshot memory delays scripts, because they may write, but not PUBLISH.
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;
 }
 
@@ -225,8 +239,8 @@ export function isPaused(flagBits: number, bits: number): boolean {
 const ATTACHED_GATE_BITS = READ_GATE_BITS | STATE.asyncLoading | STATE.shuttingDown;
 
 /**
- * Returns true if a command has the form for a pipeline batch: one located key, the right arity, and at most `maxBytes`
- * of arguments. Longer commands would keep the latches for too long.
+ * Returns true if a command is eligible for a pipeline batch: it has one key whose shard is already computed, the right
+ * arity, and at most `maxBytes` of arguments. Larger commands would hold the latches for too long.
  */
 export function fitsBatch(command: Command | null, args: Args, maxBytes: number): boolean {
   return (
@@ -266,7 +280,8 @@ export function admitsToBatch(
 
 /** Returns true if an attached thread may run the command itself, without a latch. */
 export function fitsAttachedRead({ flagBits, run, session, spec, hasSteps }: Command): boolean {
-  // Steps would block writers for too long. Indexes and cursors, which have no keys, change when they are read.
+  // Stepped commands would block writers for too long. Keyless module commands use indexes and cursors, which are
+  // modified by reads.
   if (hasSteps || (spec.module !== undefined && spec.keys.length === 0)) return false;
   return (flagBits & FLAG.readonly) !== 0 && run !== null && session === null && spec.needsWorker !== true;
 }

@@ -1,16 +1,18 @@
 /**
- * Limits the number of shards in an exclusive hold, by additive increase and multiplicative decrease (AIMD).
+ * Limits the number of shards that a pipeline batch latches exclusively, using additive increase and multiplicative
+ * decrease (AIMD).
  *
- * A wide hold pays for its latches and their cache lines once. Waiting for one other worker costs less than that saves,
- * because each worker parses its next commands during the other's hold. But if several workers queue for a latch, the
- * holds limit the throughput, and narrow holds let the workers use different shards in parallel. So the signal is a
- * queue: a latch that passed between two other threads while this one waited. The number of workers plays no role.
+ * A wide batch pays only once for its latches and their cache lines. That saves more than waiting for one other worker
+ * costs, because each worker parses its next commands while the other holds the latches. But if several workers queue
+ * for a latch, wide batches limit throughput, whereas narrow batches let the workers use different shards in parallel.
+ * The congestion signal is therefore a queue: a latch that passed between two other threads while this thread was
+ * waiting. The number of workers is irrelevant.
  */
 
-/** The limit grows by one shard after this many holds without a queue. */
+/** The limit grows by one shard after this many pipeline batches without a queue at a latch. */
 export const HOLDS_PER_INCREASE = 32;
 
-/** The limit of one worker. It starts at all shards. */
+/** One worker's limit on the shards per pipeline batch. The initial limit is the total number of shards. */
 export class HoldWidth {
   private readonly shards: number;
   private limit: number;
@@ -20,13 +22,13 @@ export class HoldWidth {
     this.shards = this.limit = shards;
   }
 
-  /** Halves the limit, because this thread has met a queue at a latch. */
+  /** Halves the limit. Called when this thread has detected a queue at a latch. */
   decrease(): void {
     this.limit = Math.max(this.limit >> 1, 1);
     this.calmHolds = 0;
   }
 
-  /** Counts a hold, and returns the max number of its shards. */
+  /** Counts a pipeline batch, and returns the maximum number of shards that it may latch. */
   next(): number {
     if (this.limit < this.shards && ++this.calmHolds > HOLDS_PER_INCREASE) {
       this.limit++;

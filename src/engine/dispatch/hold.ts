@@ -1,18 +1,19 @@
 /**
- * The execution path of pipeline batches. In a *hold*, consecutive commands of one key each run under one acquisition
- * of the latches of all their shards. PipelineBatch chooses the holds of clients.
+ * Executes pipeline batches. In a *pipeline batch*, consecutive single-key commands run under one acquisition of the
+ * latches of all their shards. For clients, PipelineBatch selects the commands of each batch.
  *
  *   collect ──► begin ──► run ──► end
  *
- * The latches and the beginning of an operation are paid once, because what `begin` reads cannot change while a latch
- * is held (rule "decide under the latch"). The state word is the exception: a command can use up the snapshot memory.
- * It is checked after each command.
+ * The latches are acquired and the operation is set up only once, because the values that `begin` reads cannot change
+ * while a latch is held (rule "decide under the latch"). The state word is the exception, since a command can exhaust
+ * the snapshot memory, so it is checked after each command.
  *
- * Invariant 1: each command uses one shard, and reserves memory, writes records and publishes as if it were alone. All
- *              commands of a hold see the same time.
- * Invariant 2: a hold ends after a command whose latch another thread wants, or whose reply is an error or large. With
- *              slow commands, all of which are timed, it ends after the one that passes MAX_MS.
- * Invariant 3: a shard with blocked clients is written in a hold of its own, because serving them takes more latches.
+ * Invariant 1: each command uses one shard, and reserves memory, writes records and publishes as if it ran alone. All
+ * commands of a batch see the same time.
+ * Invariant 2: a batch ends after a command whose latch another thread is waiting for, or whose reply is an error or
+ * large. It also ends once its timed commands, which include all slow commands, exceed MAX_MS.
+ * Invariant 3: writes to a shard with blocked clients get a separate batch, because serving those clients can require
+ * more latches.
  */
 
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
@@ -32,7 +33,7 @@ import { SPIN_MICROS } from './command-latches.ts';
 import type { Executor } from './executor.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
-/** Milliseconds for which timed commands keep the latches: no longer than other threads spin for them. */
+/** The maximum time that timed commands may hold the latches, in ms. It equals the time that other threads spin. */
 const MAX_MS = SPIN_MICROS / 1000;
 const WAITERS = INTEREST.waiters;
 const NO_OPEN_CALL = -1;
@@ -44,13 +45,13 @@ export interface HoldDeps {
   calls: CallStatistics;
 }
 
-/** One worker's hold. After `begin` has returned true, `end` must follow. */
+/** Runs one worker's pipeline batches, one at a time. If `begin` returns true, the caller must call `end`. */
 export class Hold {
-  /** False if the last hold has ended for a reason that the dispatcher must see before the next command. */
+  /** False if the last batch stopped for a reason that the dispatcher must handle before the next command. */
   continues = false;
-  /** True if the last hold has ended because its next read needs an exclusive latch. */
+  /** True if the last batch held shared latches and stopped at a read that needs an exclusive latch. */
   needsExclusive = false;
-  /** Where the reply of the last command begins. */
+  /** The offset of the last command's reply in the reply buffer. */
   lastReplyAt = 0;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -64,7 +65,10 @@ export class Hold {
   private readonly collected = new ShardSet();
   private isShared = false;
   private gateBits = 0;
-  /** The result of `beginCall` if the last command ends only after the release, else NO_OPEN_CALL. */
+  /**
+   * The result of `beginCall` if the last command's accounting is deferred until the latches are released, otherwise
+   * NO_OPEN_CALL.
+   */
   private openCallBegan = NO_OPEN_CALL;
 
   constructor({ executor, reply, commandStats, calls }: HoldDeps) {
@@ -78,8 +82,8 @@ export class Hold {
   }
 
   /**
-   * Puts the shards of the commands from index `from` to `end` - 1 into `ctx.held`, in ascending order, as far as one
-   * hold may have them. An exclusive hold has at most `maxShards`. Returns the end index of the hold.
+   * Selects the commands of the next batch from the range [from, end), and writes their shards to `ctx.held` in
+   * ascending order. An exclusive batch covers at most `maxShards` shards. Returns the index after its last command.
    */
   collect({ args }: PipelineReader, from: number, end: number, isShared: boolean, maxShards = this.ctx.shards): number {
     const { ctx, collected } = this;
@@ -137,8 +141,8 @@ export class Hold {
   }
 
   /**
-   * Runs the commands from index `from` to `end` - 1, or fewer. It stops when the replies have passed the position
-   * `stopAt`. Returns the index of the next command.
+   * Runs the commands in the range [from, end). May stop early, for example once the reply buffer position exceeds
+   * `stopAt`. Returns the index of the first command that did not run.
    */
   run(session: Session, { commands, args: all }: PipelineReader, from: number, end: number, stopAt: number): number {
     const { executor, ctx, reply, batchedCalls, gateBits } = this;
@@ -181,9 +185,9 @@ export class Hold {
     return executor.runAndPublish(command, args, this.reply, this.isShared);
   }
 
-  /** Returns true if the hold can go on after a command that may have served blocked clients. */
+  /** Returns true if the batch can continue after a command that may have served blocked clients. */
   private outlastsWaiters(session: Session): boolean {
-    // Serving a blocked client has made that client the reader.
+    // Serving a blocked client switched read tracking to that client, so switch it back to this session.
     this.ctx.reads?.begin(session, false);
     return this.isShared || this.executor.isShardUnchanged(this.shards[0]);
   }
@@ -198,7 +202,7 @@ export class Hold {
     if (this.openCallBegan !== NO_OPEN_CALL) this.endOpenCall(session, commands[to - 1]!, args[to - 1]);
   }
 
-  /** Ends the last command. Its duration includes the copying of long values, which needs no latch. */
+  /** Completes the last command after the latches are released. Its duration includes copying large values. */
   private endOpenCall(session: Session, command: Command, args: Args): void {
     const { executor, reply, lastReplyAt, openCallBegan } = this;
     this.openCallBegan = NO_OPEN_CALL;

@@ -18,7 +18,7 @@ export class LatchAssertions {
     this.fail = fail;
   }
 
-  /** Asserts that this thread holds no latch. `moment` completes the error message. */
+  /** Asserts that this thread holds no latch. `moment` is appended to the error message, as in "after a command". */
   holdsNone(moment: string): void {
     const shard = heldByMe(this.latches);
     if (shard >= 0) this.violate(`the latch of shard ${shard} is held ${moment}`);

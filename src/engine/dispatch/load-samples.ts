@@ -1,8 +1,8 @@
 /**
- * Charges timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS). The same
- * timings make the load of the shards in INFO. An untimed command costs nothing here.
+ * Attributes the cost of timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS). The shard load in INFO
+ * is derived from the same timings. Untimed commands incur no overhead here.
  *
- * Invariant: a sample counts for all calls that it represents, so the sums are estimates without a bias.
+ * Invariant: a sample is weighted by the number of calls that it represents, so the sums are unbiased estimates.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
@@ -12,9 +12,9 @@ import type { CommandInfo } from '../api/spec/command-info.ts';
 import { keyPositions } from '../api/spec/command-keys.ts';
 import type { SlotLoads } from '../stats/slot-loads.ts';
 
-/** A call that takes this long for each argument is always charged: that adds less than 1 % to it. */
+/** A call that takes at least this long per argument is always recorded, because that adds less than 1 % overhead. */
 const LONG_MICROS = 15;
-/** The first timed calls are all charged, so that a server with few commands shows them. */
+/** The first timed calls are all recorded, so that a server with little traffic still shows statistics. */
 const FIRST_CALLS = 256;
 
 export interface LoadSamplesDeps {
@@ -23,7 +23,7 @@ export interface LoadSamplesDeps {
   readonly hotKeys: HotKeys;
 }
 
-/** One worker's sampler. Call `refresh` after settings have changed; `isOn` says whether anybody wants samples. */
+/** One worker's sampler. Call `refresh` after settings have changed. `isOn` is false if no statistic needs samples. */
 export class LoadSamples {
   private readonly deps: LoadSamplesDeps;
   private countsSlots = false;
@@ -45,8 +45,8 @@ export class LoadSamples {
   }
 
   /**
-   * Returns the number of calls between two samples, SAMPLE_EVERY - 1 on average. A fixed number would always meet the
-   * same key of a client that uses keys in turn.
+   * Returns a random number of calls to skip before the next sample, SAMPLE_EVERY - 1 on average. A fixed interval
+   * would always sample the same key of a client that cycles through its keys.
    */
   nextGap(): number {
     this.random = (Math.imul(this.random, 1664525) + 1013904223) | 0;
@@ -54,8 +54,8 @@ export class LoadSamples {
   }
 
   /**
-   * Takes a timed call as a sample. `exact` means that all calls of this kind are timed, so most of them are skipped
-   * here.
+   * Records a timed call as a sample. `exact` means that every call of this command is timed, so this method does the
+   * sampling itself and skips most calls.
    */
   record(command: CommandInfo, args: Args, micros: number, replyBytes: number, exact: boolean): void {
     const { hotKeys } = this.deps;

@@ -1,6 +1,6 @@
 /**
- * Keys with an expiry time that clients of a writable replica have written. The master does not know them, so the
- * replica removes them itself. Each thread keeps the keys that it has changed.
+ * Expires keys that clients have written directly to a writable replica. The master does not have these keys and sends
+ * no deletion for them, so the replica deletes them itself. Each thread tracks the keys that it has changed.
  */
 
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -17,19 +17,22 @@ import { removeExpiredKey } from '../api/records/expired-keys.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
 
-/** A Map holds no more keys than this. Other keys stay in memory, hidden, until they are written again. */
+/**
+ * The maximum number of tracked keys, limited by the capacity of a Map. Untracked keys become invisible when they
+ * expire, but stay in memory until they are written again.
+ */
 const MAX_KEYS = 2 ** 23;
 const SWEEP_MS = 2;
 const KEYS_PER_CLOCK = 64;
 
-/** Remembers up to MAX_KEYS keys with their times, on the heap. Further keys are not noted. */
+/** Stores up to MAX_KEYS keys and their expiry times on the JavaScript heap. Further keys are not tracked. */
 export class LocalExpiries {
   private readonly executor: Executor;
   private readonly uptimeMs: () => number;
   /** The expiry times, by `<database> <key in latin1>`. */
   private readonly expiries = new Map<string, number>();
   private cursor: Iterator<[string, number]> | null = null;
-  /** The last sweep had no time for all expired keys. */
+  /** True if the last sweep ran out of time while it was still finding expired keys. */
   isBehind = false;
 
   constructor(executor: Executor, uptimeMs: () => number) {
@@ -41,7 +44,7 @@ export class LocalExpiries {
     return this.expiries.size === 0;
   }
 
-  /** Notes that a client has changed the key buf[start, end). The latch must be held. */
+  /** Updates the tracked expiry time of the key buf[start, end) after a client changed it. The latch must be held. */
   record(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const h = ks.find(db, hash, buf, start, end);
     const expiry = h === 0 ? -1 : ks.expiryOf(h);
@@ -52,14 +55,16 @@ export class LocalExpiries {
     this.count();
   }
 
-  /** Looks at the next keys, and removes the expired ones. `clockMs` is the unix time. */
+  /**
+   * Continues scanning the tracked keys for up to SWEEP_MS, and deletes those that expired. `clockMs` is in unix ms.
+   */
   sweep(clockMs: number): void {
     this.isBehind = false;
     if (this.expiries.size === 0) return;
-    // After a step back of the clock, what the old time has expired must go before the shards follow
-    // (rule "time per shard").
+    // After the clock was set back, keys that expired at the old time must be deleted before the shards adopt the new
+    // time (rule "time per shard").
     const nowMs = Math.max(clockMs, ...this.executor.f64s.map((f64) => f64[SHARD_F64.newestMs]));
-    // A master expires all keys itself.
+    // After a promotion to master, regular expiry handles all keys.
     if ((this.executor.ctx.process![PROCESS.state] & STATE.replica) === 0) this.expiries.clear();
     const before = this.expiries.size;
     const endMs = this.uptimeMs() + SWEEP_MS;

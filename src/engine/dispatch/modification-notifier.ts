@@ -14,7 +14,7 @@ import type { LocalExpiries } from './local-expiries.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
 
 const NO_KEY = Buffer.alloc(0);
-/** Marks the end of a whole database. Clients never see this event. */
+/** An internal event that stands for flushing a whole database. It is never sent to clients. */
 const FLUSHED: KeyEvent = { name: 'flushed', nameBytes: Buffer.alloc(0), classBit: 0, index: -1 };
 
 /** The ChangeListeners of a worker's commands. A command context calls them; handlers do not. */
@@ -23,10 +23,10 @@ export class ModificationNotifier implements ChangeListeners {
   private readonly pushes: PushHub;
   private readonly readyKeys: ReadyKeys;
   private readonly localExpiries: LocalExpiries;
-  /** The operation has emptied databases. */
+  /** True if the current operation has flushed a database while clients use tracking. */
   private flushed = false;
 
-  /** `tables` has the table of each shard. */
+  /** `tables` contains the interest table of each shard. */
   constructor(tables: readonly InterestTable[], pushes: PushHub, readyKeys: ReadyKeys, localExpiries: LocalExpiries) {
     this.localExpiries = localExpiries;
     this.tables = tables;
@@ -41,7 +41,7 @@ export class ModificationNotifier implements ChangeListeners {
     if (waitersIn(ctx, ks.shard) && this.readyKeys.flushing(ks.shard, db)) recordReady(ctx, ks, db);
     if (this.flushed || !anyTracking) return;
     this.flushed = true;
-    // Without a modified key, `touched` would not be called.
+    // Signal a placeholder key, because `touched` is called only if a key was modified.
     ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
   }
 
@@ -62,7 +62,7 @@ export class ModificationNotifier implements ChangeListeners {
       if (event === FLUSHED) continue;
       const start = modified.starts[i];
       const end = modified.ends[i];
-      // A script may change one key very often.
+      // Reuse the hash if the key repeats, because a script may change the same key many times.
       if (!modified.repeatsKey(i) || modified.dbs[i] !== modified.dbs[i - 1]) {
         hash = ks.hasher.hash(modified.bytes, start, end);
         invalidatedBy = Number.NaN;
@@ -105,12 +105,12 @@ export class ModificationNotifier implements ChangeListeners {
   }
 }
 
-/** Returns true if no client has asked for the change, although its command may have led to it. */
+/** Returns true for expiry and eviction events, which no client requested even if a client's command triggered them. */
 function isByServer(event: KeyEvent | null): boolean {
   return event === LIFE_EVENT.expired || event === LIFE_EVENT.evicted || event === HASH_EVENT.hexpired;
 }
 
-/** Makes sure that `touched` is called, which serves the blocked clients. */
+/** Signals a placeholder key, so that `touched` is called and serves the blocked clients. */
 function recordReady(ctx: CommandContext, ks: Keyspace, db: number): void {
   ctx.signalKeyEvent(ks, db, NO_KEY, 0, 0, FLUSHED);
 }

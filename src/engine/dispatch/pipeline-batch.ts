@@ -1,16 +1,17 @@
 /**
- * Chooses which neighbouring commands of a pipeline run in one hold (hold.ts). A latch that changes between cores takes
- * the shard's cache lines with it, so a hold should have many commands, and yet keep no other worker waiting.
+ * Groups consecutive commands of a pipeline into pipeline batches, each of which runs under one latch acquisition
+ * (pipeline-batch-runner.ts). When a latch moves to another core, the shard's cache lines move as well, so a batch
+ * should contain many commands without keeping other workers waiting.
  *
  *   GET →0   GET →1   GET →0   GET →1  |  SET →1   GET →0   SET →0  |  PING
- *   a hold that shares latches 0 and 1 |  a hold that takes both    |  left to the dispatcher
+ *   batch with shared latches 0 and 1  |  batch with both exclusive |  left to the dispatcher
  *
- * Only commands that neither wait nor are refused qualify: plain commands of one key with short arguments, of a client
- * without transaction, subscriptions or tracking. Their checks of the gate are made once, for one state of the server.
- * All others go through `Dispatcher.dispatchCommand` one by one.
+ * Only commands that will neither wait nor be rejected qualify: plain single-key commands with short arguments, from a
+ * client without a transaction, subscriptions or tracking. Their gate checks run once, against one server state. All
+ * other commands go through `Dispatcher.dispatchCommand` individually.
  *
- * Invariant: the commands run in their order, each after the one before is published. They are never sorted by shard,
- *            because other clients could see that.
+ * Invariant: the commands run in their original order, each after the previous command has been published. They are
+ * never sorted by shard, because other clients could observe the reordering.
  */
 
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
@@ -22,12 +23,12 @@ import { Hold, type HoldDeps } from './hold.ts';
 import type { HoldWidth } from './hold-width.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
-/** Commands with longer arguments run alone, because they keep the latch longer. */
+/** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
-/** This many reads before a write are worth a hold of their own. */
+/** A run of at least this many reads before a write gets its own batch with shared latches. */
 const MIN_SHARED_READS = 8;
 
-/** What the dispatcher adds. */
+/** The state and methods of the Dispatcher that pipeline batches need. */
 export interface PipelineHost {
   /** See Dispatcher. */
   readonly generation: number;
@@ -37,7 +38,7 @@ export interface PipelineHost {
   countUse(session: Session, shard: number, commands: number): void;
   /** Returns true if another worker runs the commands of this shard. */
   isForwarded(shard: number): boolean;
-  /** Returns false while clients use MONITOR, and near a memory limit. It may evict keys. */
+  /** Returns true if a pipeline batch may start: no client uses MONITOR and no memory limit is near. May evict keys. */
   admitsHold(): boolean;
 }
 
@@ -46,7 +47,7 @@ export interface PipelineBatchDeps extends HoldDeps {
   host: PipelineHost;
 }
 
-/** One worker's runner of pipelines. `run` takes and releases the latches itself. */
+/** Splits the pipelines of one worker into batches and runs them. `run` acquires and releases the latches itself. */
 export class PipelineBatch {
   readonly hold: Hold;
   private readonly ctx: CommandContext;
@@ -66,8 +67,9 @@ export class PipelineBatch {
   }
 
   /**
-   * Runs command `from` of the pipeline and as many of the next ones as possible, until the replies pass `stopAt`.
-   * There must be a next one. Returns the number of commands that ran. After 0 the caller dispatches the command.
+   * Runs the command at index `from` and as many following commands as possible, until the reply buffer position
+   * exceeds `stopAt`. At least one command must follow `from`. Returns the number of commands executed. If that is 0,
+   * the caller must dispatch the command itself.
    */
   run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
     const { host } = this;
@@ -83,7 +85,7 @@ export class PipelineBatch {
     return next - from;
   }
 
-  /** Returns true if the commands of this client may run in holds while the state is `bits`. */
+  /** Returns true if this client's commands may run in pipeline batches in the server state `bits`. */
   private admits(session: Session, bits: number): boolean {
     const { host } = this;
     if (!sessionAllowsBatch(session)) return false;
@@ -92,8 +94,8 @@ export class PipelineBatch {
   }
 
   /**
-   * Runs the commands from index `from` on, which qualify up to `qualified` in the state `bits`. Returns the index of
-   * the first that has not run. See Hold.run.
+   * Runs the commands in the range [from, qualified), which qualify in the server state `bits`, as one or more batches.
+   * Returns the index of the first command that did not run. See PipelineBatchRunner.run.
    */
   private runHolds(
     session: Session,
@@ -123,8 +125,8 @@ export class PipelineBatch {
   }
 
   /**
-   * Returns the index behind the commands from `from` on that qualify. One that the state `bits`, the placement or the
-   * user's rights forbid is left to the dispatcher, which refuses it.
+   * Returns the index of the first command at or after `from` that does not qualify. A command that is forbidden by the
+   * state `bits`, the placement or ACL permissions is left to the dispatcher, which rejects it.
    */
   private qualifiedEnd(
     session: Session,

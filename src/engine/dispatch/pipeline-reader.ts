@@ -1,8 +1,8 @@
 /**
- * Parses the next commands of a pipeline and prefetches the memory of their keys, before the first of them runs.
+ * Parses the next commands of a pipeline and prefetches the memory of their keys, before the first command runs.
  *
- * Invariant 1: commands behind the first are parsed only if no command can change how they are parsed: the client is
- *              authenticated. An incomplete or malformed command is parsed again when its turn comes.
+ * Invariant 1: commands after the first are parsed ahead only if the client is authenticated, because then no command
+ * can change how they are parsed. An incomplete or malformed command is parsed again when it is next to run.
  */
 
 import { Args } from '../../resp/args.ts';
@@ -11,18 +11,24 @@ import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { Executor } from './executor.ts';
 
-/** This is more than the loads that a core can have outstanding, and their hold is shorter than a spin for a latch. */
+/**
+ * The maximum number of commands parsed ahead. It exceeds the number of memory loads that a core can have in flight,
+ * yet running that many commands takes less time than another thread spins for a latch.
+ */
 const MAX_COMMANDS = 32;
-/** Hashing a longer key costs no more than comparing it. */
+/** Longer keys are not compared with the previous key, because hashing them costs no more than comparing them. */
 const MAX_COMPARED_BYTES = 64;
-/** Longer input is a pipeline, which prefetches for itself, or a long value, beside which a look-up costs little. */
+/**
+ * `expect` skips longer input: it is either a pipeline, which does its own prefetching, or a large value, for which the
+ * key lookup is a minor cost.
+ */
 const MAX_EXPECTED_BYTES = 256;
 const STAR = 42;
-/** A turn may expect this many commands. */
+/** The maximum number of commands that `expect` parses ahead in one event loop turn. */
 const MAX_EXPECTED = 64;
 export const NOT_EXPECTED = MAX_EXPECTED;
 
-/** A command that was parsed before its turn, from buf[start, end) of its `args`. */
+/** A command that `expect` has parsed ahead of its execution, from the range [start, end) of `args.buf`. */
 interface Expected {
   args: Args;
   command: Command | null;
@@ -30,14 +36,14 @@ interface Expected {
   end: number;
 }
 
-/** Holds the parsed commands of one batch. Get it with `take`, and give it back with `release`. */
+/** Stores the parsed commands of one batch. Acquire it with `take`, and return it with `release`. */
 export class PipelineReader {
-  /** Arguments, Command and end of each command, in the first `count` elements. */
+  /** The arguments, Command and end offset of each parsed command, in the first `count` elements. */
   readonly args: Args[];
   readonly commands: (Command | null)[];
   readonly ends: Int32Array;
   count = 0;
-  /** True once a hold of these commands has failed to begin. The others then run one by one. */
+  /** True once a pipeline batch of these commands has failed to start. The remaining commands then run individually. */
   isHoldRefused = false;
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
@@ -56,7 +62,10 @@ export class PipelineReader {
     this.executor = executor;
   }
 
-  /** Returns a reader for one batch: this one, or another if a command of the batch has another client continue. */
+  /**
+   * Returns a reader for one batch: this reader, or a new one if this reader is in use. That happens when a command of
+   * the current batch resumes another client.
+   */
   take(): PipelineReader {
     if (this.inUse) return new PipelineReader(this.executor, this.table).take();
     this.inUse = true;
@@ -67,16 +76,16 @@ export class PipelineReader {
     this.inUse = false;
   }
 
-  /** Lets go of the long buffers of commands that have run. See Args.dropLongBuffer. */
+  /** Drops the references to large buffers of commands that have run. See Args.dropLongBuffer. */
   dropLongBuffers(): void {
     for (const args of this.args) args.dropLongBuffer();
     for (const { args } of this.expected) args.dropLongBuffer();
   }
 
   /**
-   * Parses the first command in buf[pos, end) and, if it is complete, as many more as fit. `db` is the client's
-   * database. Returns the result of RequestReader.read for the first. `expected` is the client's last result of
-   * `expect`, which may be out of date.
+   * Parses the first command in buf[pos, end) and, if it is complete, as many further commands as fit. `db` is the
+   * client's database. Returns the result of RequestReader.read for the first command. `expected` is the last index
+   * that `expect` returned for this client, and may be stale.
    */
   read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
     const { args, commands, ends, table } = this;
@@ -93,7 +102,9 @@ export class PipelineReader {
     return next;
   }
 
-  /** Makes an expected command the first one, if it is the one at buf[pos]. */
+  /**
+   * Uses the pre-parsed command at `index` as the first command, if it was parsed from buf[pos]. Else returns false.
+   */
   private takeExpected(index: number, buf: Buffer, pos: number): boolean {
     const expected = this.expected[index];
     const { args } = expected;
@@ -107,8 +118,9 @@ export class PipelineReader {
   }
 
   /**
-   * Parses a command in buf[start, end) that will run in this turn, and notes its key for `prefetchExpected`. The bytes
-   * may be anything, and must not change until it has run or `forgetExpected` is called. Returns the number for `read`.
+   * Pre-parses a command in buf[start, end) that will run in this event loop turn, and queues its key for
+   * `prefetchExpected`. The bytes may be invalid, but must not change until the command has run or `forgetExpected` is
+   * called. Returns the index to pass to `read`, or NOT_EXPECTED.
    */
   expect(buf: Buffer, start: number, end: number, db: number): number {
     const { expectedReader: reader, expectedCount: index, executor } = this;
@@ -129,7 +141,7 @@ export class PipelineReader {
     return this.expectedCount++;
   }
 
-  /** Loads the memory of the expected keys together, although they belong to different clients. */
+  /** Prefetches the keys of all pre-parsed commands in one pass, even though they belong to different clients. */
   prefetchExpected(): void {
     if (this.expectedCount > 0) this.prefetcher.run();
   }
@@ -167,7 +179,9 @@ export class PipelineReader {
     if (shard >= 0) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
   }
 
-  /** Takes hash and shard from the previous command if the key is the same, which is common in pipelines. */
+  /**
+   * Copies hash and shard from the previous command and returns true if the key is the same, as is common in pipelines.
+   */
   private repeatsKey(args: Args, arg: number, before: Args): boolean {
     const at = before.located;
     if (at === 0 || arg >= args.count) return false;
@@ -177,7 +191,7 @@ export class PipelineReader {
     if (before.ends[at] - from !== length || length > MAX_COMPARED_BYTES) return false;
     const { buf } = args;
     const beforeBuf = before.buf;
-    // Keys mostly differ at their ends.
+    // Compare backwards, because keys usually differ in their last bytes.
     for (let i = length - 1; i >= 0; i--) if (buf[start + i] !== beforeBuf[from + i]) return false;
     args.keyHash = before.keyHash;
     args.keyShard = before.keyShard;

@@ -1,9 +1,9 @@
 /**
- * Runs records: commands that have run elsewhere or earlier, so that no gate may refuse them. Journals, files of Redis,
- * a master's stream, a keeper's log and an imported slot all pass here. Only this class sets the flags that tell the
- * command context so.
+ * Applies records: commands that were already executed earlier or on another server, and that the gate must therefore
+ * not reject. They come from journals, Redis's files, a master's replication stream, a durability provider's log, or an
+ * imported slot. Only this class sets the CommandContext flags that mark a command as a record.
  *
- * The caller reads the records, decides what an error reply means, and says when to try again.
+ * The caller reads the records, interprets error replies, and decides when to retry.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -17,14 +17,14 @@ import { NO_SUCH_DATABASE } from './record-errors.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 import { continueBuild } from './waiting/long-payloads.ts';
 
-/** Where the records come from. It decides which clock they see, and who else gets them. */
+/** The origin of records. It determines which clock they run with, and whether they are passed on to the sinks. */
 export interface RecordSource {
   /**
-   * True if they are stored already, so that the executor has no sinks and serves no client. Otherwise it is that of
-   * the clients.
+   * True if the records are already persisted: they run on a dedicated executor without sinks or clients. If false,
+   * they run on the executor that also serves clients.
    */
   readonly isStored: boolean;
-  /** True if another server decides when keys expire. Otherwise none expires, because the clock is at 0. */
+  /** True if another server decides when keys expire. If false, no key expires, because the records run at time 0. */
   readonly isFollowed: boolean;
 }
 
@@ -32,7 +32,7 @@ export interface RecordSource {
 export const FROM_FILE: RecordSource = { isStored: true, isFollowed: false };
 /** A replicated log that is applied while clients read. */
 export const FROM_LOG: RecordSource = { isStored: true, isFollowed: true };
-/** Another server. Its records go to this server's journals, too. */
+/** Records from another server. They are also written to this server's journals. */
 export const FROM_SERVER: RecordSource = { isStored: false, isFollowed: true };
 
 /** The shard number of a record that may use any shard. */
@@ -45,8 +45,8 @@ export class RecordApplier {
   private readonly redisVersion: number;
 
   /**
-   * With a stored source, `executor` applies records from now on. Otherwise it does so between `beginTurn` and
-   * `endTurn`. `redisVersion` is that of CommandContext.
+   * If `source.isStored`, `executor` is dedicated to records from now on. Otherwise it applies records only between
+   * `beginTurn` and `endTurn`. For `redisVersion`, see CommandContext.
    */
   constructor(executor: Executor, source: RecordSource, redisVersion = 0) {
     this.executor = executor;
@@ -62,7 +62,9 @@ export class RecordApplier {
     ctx.redisVersion = this.redisVersion;
   }
 
-  /** Gives the executor back to the clients. No reply waits for what the records have touched. */
+  /**
+   * Switches the executor back to client commands. Clears the batch effects, so that no reply waits for the records.
+   */
   endTurn(): void {
     const { ctx, batch } = this.executor;
     ctx.obeysUpstream = false;
@@ -71,8 +73,8 @@ export class RecordApplier {
   }
 
   /**
-   * Finds the shards of a record, whose command is null if it is unknown. A record of one shard's journal names that
-   * `shard`. Returns null if it can run, or else why not.
+   * Validates a record and finds its shards. `command` is null if it is unknown. `shard` is the shard whose journal
+   * contains the record, or ANY_SHARD. Returns null if the record can run, otherwise the reason why it cannot.
    */
   route(command: Command | null, args: Args, db: number, shard: number): string | null {
     const { ctx, router } = this.executor;
@@ -85,7 +87,7 @@ export class RecordApplier {
     return found < SEVERAL_SHARDS ? routeError(found) : null;
   }
 
-  /** Runs a routed record as a single command. See `Executor.execute`. The records of a file touch no key. */
+  /** Runs a routed record as a single command (`Executor.execute`). Records from a file do not update LRU/LFU data. */
   apply(
     command: Command,
     args: Args,
@@ -110,9 +112,9 @@ export class RecordApplier {
   }
 
   /**
-   * Builds the value of a long RESTORE in steps, each under the latch of its shard, so that clients need not wait for
-   * all of it. `mayGoOn` is asked after each step. Returns DONE, BUSY (this thread will be woken), or GATE if `mayGoOn`
-   * has ended the turn.
+   * Builds the value of a large RESTORE in steps, each under the shard's latch, so that clients need not wait for the
+   * whole build. Calls `shouldContinue` after each step. Returns DONE, BUSY (this thread will be woken), or GATE if
+   * `shouldContinue` returned false.
    */
   buildAhead(build: PayloadBuild, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
     const { executor } = this;

@@ -1,6 +1,6 @@
 /**
- * Says why a record of a journal or of a keeper's log cannot be applied, in the same words for a start, a follower and
- * `skein check`.
+ * Formats the error for a record of a journal or a durability provider's log that cannot be applied. Startup, followers
+ * and `skein check` all use this format.
  */
 
 import { isError } from '../../env/thrown.ts';
@@ -11,29 +11,30 @@ import { withoutArguments } from '../stats/user-data.ts';
 import type { Executor } from './executor.ts';
 
 const MINUS = 45;
-/** Names and errors can hold bytes of clients, so they are shortened and escaped for the log. */
+/** Names and errors can contain client-supplied bytes, so they are truncated to this length and escaped for the log. */
 const MAX_SHOWN_BYTES = 200;
 const MAX_SHOWN_KEYS = 3;
 
-/** The error of a record whose database, or that of its arguments, is beyond the setting `databases`. */
+/** The error for a record that runs in, or refers to, a database beyond the setting `databases`. */
 export const NO_SUCH_DATABASE = 'DB index is out of range';
 
 /**
- * A record has thrown after its first change. Its latches stay taken, and the data is lost
+ * Thrown when a record fails after its first change. Its latches remain held, and the data in memory is unusable
  * (rule "half a change ends the process").
  */
 export class HalfAppliedError extends Error {}
 
 /**
- * The `fail` of an executor that runs records. It leaves the end of the process to the caller, who knows the record.
+ * The `fail` callback of an executor that applies records. Throws HalfAppliedError instead of terminating the process,
+ * so that the caller can report which record failed.
  */
 export function failHalfApplied(cause: unknown): never {
   const error = new HalfAppliedError(`internal error: ${isError(cause) ? cause.message : String(cause)}`);
-  // A crash report must show where the bug is.
+  // Keep the original stack trace, so that the crash report shows where the bug is.
   throw isError(cause) ? Object.assign(error, { stack: cause.stack }) : error;
 }
 
-/** Returns the error that a record has got as its reply, or null. It empties `reply`. */
+/** Returns the error message if the record's reply is an error, otherwise null. Clears `reply`. */
 export function takeReplyError(reply: ReplyWriter): string | null {
   const error = reply.pos > 0 && reply.buf[0] === MINUS ? printable(reply.buf, 1, reply.pos - 2) : null;
   reply.rewind(0);

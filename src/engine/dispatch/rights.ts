@@ -1,6 +1,4 @@
-/**
- * Refuses commands that the user of a client may not run. It is needed only for restricted users (User.isUnrestricted).
- */
+/** Checks commands against the ACL permissions of the client's user. Not needed if `User.isUnrestricted` is true. */
 
 import type { Args } from '../../resp/args.ts';
 import { MAX_OBJECT_BYTES } from '../acl/acl-log.ts';
@@ -43,8 +41,8 @@ export function refuseByRights(session: Session, command: CommandInfo, args: Arg
 }
 
 /**
- * Works like refuseByRights for a command that a script calls. The node of a relayed client cannot see that call, so
- * its rights are checked here.
+ * Like `refuseByRights`, for a command that a script calls. If another node relayed the script, that node cannot see
+ * the call, so the permissions of the original user (`scriptUser`) are also checked here.
  */
 export function refuseInScript(session: Session, command: CommandInfo, args: Args): string | null {
   const { user, scriptUser, db } = session;
@@ -53,14 +51,14 @@ export function refuseInScript(session: Session, command: CommandInfo, args: Arg
 }
 
 /**
- * Works like refuseByRights for a command of EXEC that runs in database `db`: the rights may have changed since it was
- * queued.
+ * Like `refuseByRights`, for a queued command that EXEC runs in database `db`. The permissions may have changed since
+ * the command was queued.
  */
 export function refuseInExec(session: Session, command: CommandInfo, args: Args, db: number): string | null {
   return refuse(session, command, args, db, IN_EXEC);
 }
 
-/** Works like refuseByRights for a client of another thread. That thread writes the entry of ACL LOG. */
+/** Like `refuseByRights`, for a client of another thread. Adds no ACL LOG entry; the client's thread does that. */
 export function refuseRemotely(user: User, command: CommandInfo, args: Args, db: number): string | null {
   const denial = findDenial(user, command, args, db);
   return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
@@ -85,8 +83,8 @@ function refuse(
 }
 
 /**
- * Returns the error for keys that the command does not name, or null. As in Redis, the command words it itself, and ACL
- * LOG does not show it.
+ * Returns the error if access was denied to keys that are not among the command's arguments, otherwise null. As in
+ * Redis, the command supplies this message itself, and no ACL LOG entry is added.
  */
 function unnamedKeysError(command: CommandInfo, args: Args, denial: number): string | null {
   return deniedPart(denial) === DENIED.unnamedKeys ? command.spec.readsUnnamedKeys!(args) : null;

@@ -16,11 +16,14 @@ import type { ShardTime } from './shard-time.ts';
 const STEPS_PER_SLICE = 32;
 /** The max duration of a tick, in milliseconds. */
 const TICK_BUDGET_MS = 1;
-/** The max duration while a shard is ahead of the clock: its writes wait until all expired keys are deleted. */
+/**
+ * The maximum duration of a tick for a shard that is ahead of the clock. It is longer because writes to that shard wait
+ * until all its expired keys are deleted.
+ */
 const AHEAD_BUDGET_MS = 10;
 /**
- * An expired key of a hidden slot moves back in the heap by this much, so the keys behind it expire. Its entry keeps
- * its expiry time.
+ * An expired key of a hidden slot is postponed by this many ms in the expiry heap, so that it does not block the keys
+ * after it. The expiry time in the key's entry is unchanged.
  */
 const HIDDEN_DELAY_MS = 1000;
 
@@ -34,8 +37,7 @@ export interface ShardMaintenanceDeps {
   /** Returns true if the shard's owner is stuck (rule "stuck workers"). */
   isAbandoned: (shard: number) => boolean;
   /**
-   * Gives the pool back the free pages that a shard's journal and snapshot store hold. It is called under the shard's
-   * latch.
+   * Returns the free pages of a shard's journal and snapshot store to the page pool. Called under the shard's latch.
    */
   trimLogs?: (shard: number) => void;
   /** The shared words of the process, indexed by PROCESS. */
@@ -47,7 +49,9 @@ export interface ShardMaintenanceDeps {
 
 /** Does one thread's periodic work on its shards, within a time budget for each tick. */
 export class ShardMaintenance {
-  /** True if the last tick has left a latch closed. No reads share that one, so the next tick should come soon. */
+  /**
+   * True if the last tick left a latch closed to shared readers (`Latch.isClosed`). The next tick should then run soon.
+   */
   isKeptOut = false;
   private readonly deps: ShardMaintenanceDeps;
   /** The shard that this tick begins with. */
@@ -58,15 +62,15 @@ export class ShardMaintenance {
   }
 
   /**
-   * Maintains the owned and the abandoned shards, and those that are ahead of the clock, at unix time `nowMs`. Returns
-   * true if there is more to do at once.
+   * Maintains the shards that this thread owns, whose owner is stuck, or that are ahead of the clock. `nowMs` is in
+   * unix ms. Returns true if work remains and the next tick should run immediately.
    */
   tick(nowMs: number): boolean {
     const { latches, owns, isAbandoned, uptimeMs, time } = this.deps;
     const beganMs = uptimeMs();
     let more = false;
     this.isKeptOut = false;
-    // Each tick begins with another shard, because one shard can use up a tick.
+    // Rotate the starting shard, because a single shard can use up the time budget of a tick.
     const shards = latches.length;
     this.first = (this.first + 1) % shards;
     for (let i = 0; i < shards; i++) {
@@ -102,7 +106,7 @@ export class ShardMaintenance {
   }
 
   /**
-   * Maintains a shard for one slice. Returns true if there is more to do, and false if there is not or the latch is
+   * Runs one slice of maintenance on a shard. Returns true if work remains, and false if none does or the latch is
    * busy.
    */
   private slice(shard: number, nowMs: number): boolean {
@@ -111,16 +115,17 @@ export class ShardMaintenance {
     if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
     const latch = latches[shard];
     if (!latch.tryAcquire()) return false;
-    // Blocked clients must be served first, and the key that they get must not expire.
+    // Skip the shard until its blocked clients are served: the key that they are about to receive must not expire.
     if ((headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0) {
       latch.release();
       return false;
     }
     const now = time.advance(shard, nowMs);
     const isAhead = time.isAhead(shard);
-    // Writes wait for a shard that is ahead, so DEBUG SET-ACTIVE-EXPIRE does not keep its keys.
+    // Ignore DEBUG SET-ACTIVE-EXPIRE for a shard that is ahead of the clock, because its writes wait for these
+    // deletions.
     const expired = (isAhead || process[PROCESS.expiryPaused] === 0) && this.expire(shard, now);
-    // Everything else can wait until the writes run again.
+    // Postpone all other maintenance until the shard accepts writes again.
     if (isAhead && expired) {
       latch.release();
       return true;
@@ -131,20 +136,20 @@ export class ShardMaintenance {
     else estimateLifetimes(ks, headers[shard], now);
     const { blocks } = ctx.versions!.shards[shard];
     const collected = blocks.collect(STEPS_PER_SLICE);
-    // Freed memory would be kept for a snapshot. Only that of a file delays the freeing, because those of connections
-    // may never all end.
+    // A running snapshot would retain the freed memory anyway. Only a snapshot to a file postpones freeing, because
+    // client snapshots may overlap indefinitely.
     const freed = !blocks.isFileCapturing && ks.freeDropped(STEPS_PER_SLICE);
     ks.arena.freeOrphans();
     ks.arena.trim();
     this.deps.trimLogs?.(shard);
-    // A load has sized the tables for keys that are still to come.
+    // Do not rehash during a load, which has presized the tables for keys that are still to come.
     const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
     const evicted = this.evictTracked(shard);
     latch.release();
     return expired || collected || freed || rehashed || evicted;
   }
 
-  /** Forgets tracked keys beyond tracking-table-max-keys. Returns true if there may be more. */
+  /** Evicts tracked keys in excess of tracking-table-max-keys. Returns true if more may need to be evicted. */
   private evictTracked(shard: number): boolean {
     const { reads } = this.deps.ctx;
     if (reads === null) return false;
@@ -153,7 +158,7 @@ export class ShardMaintenance {
     return evicted === STEPS_PER_SLICE;
   }
 
-  /** Removes expired keys and hash fields, earliest first. */
+  /** Deletes expired keys and hash fields, earliest first. Returns true if it stopped at STEPS_PER_SLICE. */
   private expire(shard: number, now: number): boolean {
     const { args, ctx, process, reply } = this.deps;
     const state = process[PROCESS.state];
@@ -168,7 +173,7 @@ export class ShardMaintenance {
       while (steps > 0 && ks.expiries.firstExpiry(db) <= now) {
         const h = ks.expiries.firstEntry(db);
         if (ctx.isHidden(ks, h)) ks.expiries.update(db, 0, now + HIDDEN_DELAY_MS);
-        // The journal is behind, so a later tick continues.
+        // Deletion fails if the journal is lagging. A later tick continues.
         else if (!removeExpiredKey(ctx, ks, db, h)) return this.expired(false);
         steps--;
       }

@@ -18,7 +18,7 @@ export const SEVERAL_SHARDS = -1;
 const KEY_TOO_LONG = -2;
 const CROSS_REGION = -3;
 
-/** Keys of one command that are prefetched together. */
+/** The number of keys of a multi-key command that are prefetched together. */
 const KEYS_AHEAD = 32;
 
 /** Returns the error for an outcome of `route` below SEVERAL_SHARDS. */
@@ -77,8 +77,8 @@ export class ShardRouter {
   }
 
   /**
-   * Returns the only shard, SEVERAL_SHARDS, or KEY_TOO_LONG. If the arguments are wrong it returns shard 0, where the
-   * handler replies with the error.
+   * Writes the command's shards to `ctx.held`. Returns the shard if there is only one, SEVERAL_SHARDS, or a code for
+   * `routeError`. A command with invalid arguments is routed to shard 0, where its handler replies with the error.
    */
   route(command: CommandInfo, args: Args, db: number): number {
     if (!command.oneKey) return this.routeMany(command, args, db);
@@ -116,7 +116,7 @@ export class ShardRouter {
   private routeKeys(command: CommandInfo, args: Args, db: number): number {
     const { ctx, needed } = this;
     const keys = this.keysOf(command, args);
-    // The handler replies with the error before it looks up a key.
+    // The arguments are invalid. Any shard will do, because the handler replies with an error before it looks up a key.
     if (keys < 0) return this.hold(0);
     needed.clear();
     for (let i = 0; i < keys; i++) {
@@ -132,7 +132,7 @@ export class ShardRouter {
     return ctx.heldCount === 1 ? ctx.held[0] : SEVERAL_SHARDS;
   }
 
-  /** Holds all shards, and also computes hash and shard of the keys. */
+  /** Selects all shards, and also computes the hash and shard of each key. */
   private holdAllWithKeys(command: CommandInfo, args: Args, db: number): number {
     const shard = this.routeKeys(command, args, db);
     // The patterns of SORT can name keys of any region.

@@ -1,18 +1,17 @@
 /**
- * Keeps the time of the shards near the system clock, which can be set back (rule "time per shard"). A shard whose time
- * is more than TOLERANCE_MS later than the clock is *ahead*. Its time stands still until it can be lowered without
- * bringing an expired key back.
+ * Keeps each shard's time close to the system clock, which can be set back (rule "time per shard"). A shard is *ahead*
+ * if its time is more than TOLERANCE_MS later than the clock. Its time is then frozen until it can be lowered without
+ * resurrecting an expired key.
  *
- *   master, leader      lowers it when maintenance has deleted all keys and hash fields that the old time has expired
- *   replica, follower   cannot delete. It lowers it when no such key is left, or when the records show that the master
- *                       will not delete them:
- *                       the master writes something else, or has deleted nothing for DELETION_TIMEOUT_MS
+ *   master, leader      lowers the time once maintenance has deleted all keys and hash fields expired at the old time
+ *   replica, follower   cannot delete keys. It lowers the time once no such key is left, or once the records show that
+ *                       the master will not delete them: the master writes something else, or has deleted nothing for
+ *                       DELETION_TIMEOUT_MS
  *
- * Each executor has one object. The methods need the latches of their shards.
+ * Each executor has one instance. The caller must hold the latches of the shards involved.
  *
- * Invariant 1: the time of a shard moves by more than TOLERANCE_MS only on a reading of the clock that was taken under
- *              its latch. So neither a single wrong reading, nor one that a batch took before the clock was set, can
- *              expire keys.
+ * Invariant 1: a shard's time moves by more than TOLERANCE_MS only based on a clock reading taken under its latch. So
+ * keys cannot expire because of a single wrong reading, or a reading that a batch took before the clock was changed.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -22,23 +21,23 @@ import type { Command } from '../api/command.ts';
 import type { CommandContext } from '../api/command-context.ts';
 import { MAX_HISTORY_BLUR_MS } from '../api/records/key-history.ts';
 
-/** After a smaller step back the time of a shard stands still until the clock has caught up. */
+/** If the clock is set back by no more than this, a shard's time simply stays frozen until the clock has caught up. */
 export const TOLERANCE_MS = 50;
-/** A master that has no clients notices a step of its clock within a second. */
+/** How long a replica waits for the master's deletions. Even an idle master detects a clock change within a second. */
 export const DELETION_TIMEOUT_MS = 2000;
 
 export interface ShardTimeDeps {
   ctx: CommandContext;
-  /** The process words. */
+  /** The process-wide shared words, indexed by PROCESS. */
   process: Int32Array;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
   uptimeMs: () => number;
 }
 
-/** Reads and moves the times in the headers of the shards. Points in time are unix ms. */
+/** Reads and updates the time in each shard's header. All timestamps are in unix ms. */
 export class ShardTime {
-  /** The reading of the clock that the last call went by, in unix ms. */
+  /** The clock reading that the last `advance` or `advanceHeld` used, in unix ms. */
   clockMs = 0;
   /** See TOLERANCE_MS. It is 0 once a test has changed the clock of an embedded server. */
   toleranceMs = TOLERANCE_MS;
@@ -51,17 +50,16 @@ export class ShardTime {
     this.f64s = f64s;
   }
 
-  /**
-   * Brings a shard as near to the clock as it may go, and returns its time. `clockMs` is a recent reading; all are unix
-   * ms.
-   */
+  /** Moves a shard's time as close to the clock as is allowed, and returns it. `clockMs` is a recent clock reading. */
   advance(shard: number, clockMs: number): number {
     const isNear = Math.abs(this.f64s[shard][SHARD_F64.newestMs] - clockMs) <= this.toleranceMs;
     this.clockMs = isNear ? clockMs : this.deps.nowMs();
     return this.follow(shard);
   }
 
-  /** Reads the clock and brings the held shards as near to it as they may go. Returns the latest of their times. */
+  /**
+   * Reads the clock and moves the held shards' times as close to it as is allowed. Returns the latest of these times.
+   */
   advanceHeld(): number {
     const { held, heldCount } = this.deps.ctx;
     let now = (this.clockMs = this.deps.nowMs());
@@ -70,8 +68,8 @@ export class ShardTime {
   }
 
   /**
-   * The operation runs records of the master or leader. Those of a slot import do not count: this node is the master of
-   * their keys.
+   * True if the operation applies records from the master or leader. False for records of a slot import, because this
+   * node is the master of their keys.
    */
   get appliesRecords(): boolean {
     const { ctx } = this.deps;
@@ -87,7 +85,7 @@ export class ShardTime {
     return this.f64s[shard][SHARD_F64.newestMs] > this.targetMs(shard, clockMs) + this.toleranceMs;
   }
 
-  /** Returns true if a shard may join an operation that runs at the unix time `nowMs`, and take that time. */
+  /** Returns true if a shard may be added to an operation that runs at unix time `nowMs`, and adopt that time. */
   canJoin(shard: number, nowMs: number): boolean {
     const gapMs = nowMs - this.f64s[shard][SHARD_F64.newestMs];
     if (gapMs <= this.toleranceMs) return gapMs >= 0;
@@ -95,8 +93,8 @@ export class ShardTime {
   }
 
   /**
-   * Returns true if a read at the unix time `nowMs` would miss a key or field that is alive in a held shard that is not
-   * ahead.
+   * Returns true if a read at unix time `nowMs` would wrongly treat a key or hash field as expired, in a held shard
+   * that is not ahead.
    */
   hidesLiveKeys(nowMs: number): boolean {
     const { held, heldCount } = this.deps.ctx;
@@ -105,13 +103,13 @@ export class ShardTime {
   }
 
   /**
-   * Must be called before a record of the master or leader changes held shards that may be ahead. A master deletes what
-   * its old time has expired before it writes anything else, so any other record says that the remaining keys are
-   * alive.
+   * Must be called before a record from the master or leader changes held shards that may be ahead. A master deletes
+   * everything that expired at its old time before it writes anything else. So any record other than a deletion proves
+   * that the remaining keys are alive, and the shard's time is lowered.
    */
   markRecord(command: Command, args: Args): void {
     const { held, heldCount } = this.deps.ctx;
-    // The expiry of a key also adds to its history.
+    // Writes to a history key count as part of an expiry, because expiring a key also appends to its history.
     const isExpiry =
       command.spec.freesOnly === true || (args.count > 1 && isHistoryKey(args.buf, args.starts[1], args.ends[1]));
     for (let i = 0; i < heldCount; i++) {
@@ -146,7 +144,7 @@ export class ShardTime {
     return this.isReplica || this.appliesRecords || this.deps.ctx.placement?.follows(shard) === true;
   }
 
-  /** Returns true if a replica or follower has waited in vain for deletions. The first call begins the wait. */
+  /** Returns true if a replica or follower has timed out waiting for deletions. The first call starts the timeout. */
   private hasMasterStopped(shard: number): boolean {
     if (!this.followsMaster(shard)) return false;
     const uptimeMs = this.deps.uptimeMs();

@@ -1,13 +1,14 @@
 /**
- * Runs reads under latches that they share with the reads of other workers (rule "reads share latches").
+ * Runs read commands under shared latches, concurrently with reads on other workers (rule "reads share latches").
  *
- * Which reads leave a shard as it is, is enforced and not listed. The arenas throw before any change, and a look-up
- * leaves what has expired. In both cases the reply is taken back, and the command runs again with latches of its own.
+ * There is no list of the reads that never modify a shard; this is enforced at run time. The arenas throw before any
+ * change, and a key lookup only flags expired data instead of deleting it. In both cases the reply is discarded, and
+ * the command runs again under exclusive latches.
  *
- * Invariant 1: a shared read writes only the usage bits of its keys, and pins. Readers that race for the usage bits
- *              lose at most the count of a use.
- * Invariant 2: a shared read does not advance the time of its shards. It need not, because its reply shows nothing as
- *              expired (rule "time per shard").
+ * Invariant 1: a shared read writes only pins and the LRU/LFU bits of its keys. A race between readers on those bits
+ * loses at most one recorded access.
+ * Invariant 2: a shared read does not advance the time of its shards. This is safe because its reply never treats
+ * anything as expired (rule "time per shard").
  */
 
 import { READ_ONLY_ARENA } from '../../../native-free-shm/memory/arena.ts';
@@ -25,7 +26,7 @@ const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
 const LATCH_COMMANDS = COUNTER.latchCommands;
 
-/** One executor's way to run commands with `readsOnlyKeys`. The shards are those of `ctx.held`. */
+/** Runs an executor's `readsOnlyKeys` commands under shared latches on the shards in `ctx.held`. */
 export class SharedReads {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -35,7 +36,7 @@ export class SharedReads {
     this.ctx = executor.ctx;
   }
 
-  /** False if the next read has effects: its keys are tracked, or its misses are announced. */
+  /** False if the next read has side effects: its keys are tracked, or `keymiss` notifications are enabled. */
   get isAllowed(): boolean {
     const { reads, settings } = this.ctx;
     return !settings.signalsMisses && (reads === null || reads.readerWorker < 0);
@@ -56,7 +57,7 @@ export class SharedReads {
     return nowMs <= clockMs + executor.time.toleranceMs && !executor.hasObstacles;
   }
 
-  /** Works like Executor.runCommand. Returns false, and leaves no reply, if the command needs latches of its own. */
+  /** Like Executor.runCommand. Returns false and discards the reply if the command needs exclusive latches. */
   run(command: Command, args: Args, reply: ReplyWriter): boolean {
     const { executor, ctx } = this;
     if (ASSERTS_LATCHES) executor.latching.assertions.mayRun(ctx, false);
@@ -66,7 +67,7 @@ export class SharedReads {
     const misses = counters[MISSES];
     let isDone = true;
     ctx.hasMetExpiry = false;
-    // A read may fail anywhere, although it has a latch.
+    // A shared read changes nothing, so it may safely throw at any point even though it holds a latch.
     reply.mustFinish = null;
     this.setReadOnly(true);
     try {

@@ -1,7 +1,7 @@
 /**
- * Turns changes of keys into keyspace events and invalidations. Runs under the latches of the operation, after its
- * effects are in the journal. Each record names the shard, so it reaches clients only when the change is durable
- * (rule "durable before visible").
+ * Turns key changes into keyspace events and invalidations. Runs under the operation's latches, after its effects have
+ * been written to the journal. Each record carries its shard, so that it is delivered to clients only after the change
+ * is durable (rule "durable before visible").
  *
  * Invariant: a record that no client wants is not appended.
  */
@@ -11,7 +11,7 @@ import { appendKeyEvent } from './key-event-records.ts';
 import type { SubscriptionRegistry } from './subscription-registry.ts';
 import type { TrackingTable } from './tracking-table.ts';
 
-/** The events that do not change a value, or only accompany one that does. */
+/** The event classes that do not indicate a value change, or that only accompany another event that does. */
 const NO_CHANGE = EVENT_CLASS.miss | EVENT_CLASS.newKey | EVENT_CLASS.overwritten | EVENT_CLASS.typeChanged;
 
 /** Returns true if the event invalidates cached copies of its key. */
@@ -19,7 +19,10 @@ export function changesValue(event: KeyEvent | null): boolean {
   return event === null || (event.classBit & NO_CHANGE) === 0;
 }
 
-/** Only appends to the event log. The workers that read the log send the pushes. */
+/**
+ * Appends keyspace events and invalidations to the event log. The pushes themselves are sent by the workers that read
+ * the log.
+ */
 export class ChangePushes {
   private readonly registry: SubscriptionRegistry;
   private readonly log: EventLog;
@@ -35,8 +38,9 @@ export class ChangePushes {
 
   /**
    * Appends the invalidation and the keyspace event for the key bytes[start, end), whose hash is `hash`. `by` is the
-   * record of the client that caused it, or -1. `event` is null if the value changed without a keyspace event.
-   * `isInvalidated` says that the operation has just invalidated this key.
+   * ClientRecords index of the client that made the change, or -1. `event` is null if the value changed without a
+   * keyspace event. `isInvalidated` is true if the operation has just invalidated this key, so no second invalidation
+   * is needed.
    */
   changed(
     shard: number,
@@ -51,7 +55,7 @@ export class ChangePushes {
   ): void {
     const { log, registry } = this;
     if (!isInvalidated && changesValue(event)) {
-      // Even if the clients that track the key have disconnected, it must leave the table.
+      // Always remove the key from the tracking table, even if the clients that tracked it have disconnected.
       const isTracked = this.table.take(shard, hash);
       const isAppended =
         log.wanted(WANT.prefixes) && registry.publishChange(log, shard, db, hash, by, bytes, start, end);
@@ -66,7 +70,7 @@ export class ChangePushes {
     return this.log.wanted(WANT.tracking);
   }
 
-  /** Stops tracking the keys of a shard that was emptied. tellAll() must follow, once per operation. */
+  /** Stops tracking the keys of a flushed shard. The caller must then call invalidateAll(), once per operation. */
   forgetShard(shard: number): void {
     this.table.clear(shard);
   }

@@ -1,6 +1,6 @@
 /**
- * One log in shared memory for all pushes (rule "one order for pushes"): messages, keyspace events, invalidations,
- * lines of MONITOR. An operation appends its records while it holds its latches. Each worker with listeners reads the
+ * A single log in shared memory for all pushes (rule "one order for pushes"): messages, keyspace events, invalidations
+ * and MONITOR lines. An operation appends its records while it holds its latches. Each worker with listeners reads the
  * log at its own pace.
  *
  *   ring      … | record | record | record | …      position p is at byte p % ring size; records wrap at any byte
@@ -8,24 +8,27 @@
  *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a | bytes b
  *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers | bits of each worker
  *
- * `shard` names the journal that must be durable before clients see the record (rule "durable before visible"). -1 is
- * none, ALL_SHARDS several. EVENT defines `number`, `extra`, a and b for each kind.
+ * `shard` identifies the journal that must be durable before clients see the record (rule "durable before visible"): -1
+ * for no journal, ALL_SHARDS for several. EVENT defines `number`, `extra`, a and b for each kind.
  *
- * Invariant 1: `head` and the ring are read and changed under the lock only. It is taken after all latches and held
- *              only to copy bytes.
- * Invariant 2: writers never wait for readers. A reader that is more than a ring behind has lost records: read()
- *              reports that and continues at the head.
- * Invariant 3: `version` counts records and is stored after their bytes. A reader that sees no new version may sleep,
- *              because each writer wakes the listening workers afterwards (`wakeListeners`).
- * Invariant 4: the ring is committed during its first round. If the system refuses, the record is lost: the head jumps
- *              to the front of the ring, more than a ring ahead of all readers.
+ * Invariant 1: `head` and the ring are accessed only under the lock. The lock is acquired after all latches and is held
+ * only to copy bytes.
+ * Invariant 2: writers never wait for readers. A reader that is more than the ring size behind has lost records: read()
+ * reports that and continues at the head.
+ * Invariant 3: `version` counts records and is incremented after their bytes are written. A reader that sees no new
+ * version may sleep, because each writer wakes the listening workers afterwards (`wakeListeners`).
+ * Invariant 4: the ring's memory is committed on demand during the first lap. If that fails, the record is lost: the
+ * head jumps to the start of the ring, more than the ring size ahead of all readers.
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { hasRoomForBuffers } from '../../../native-free-shm/system-room.ts';
 
-/** A reader copies a record out of the log, and encodes it into a buffer that may be twice as long. */
+/**
+ * A reader's memory need as a multiple of the record size: one copy from the log, plus an encoding buffer of up to
+ * twice that size.
+ */
 const COPIES_PER_RECORD = 3;
 /** Kinds of records. */
 export const EVENT = {
@@ -38,8 +41,8 @@ export const EVENT = {
    */
   keyEvent: 3,
   /**
-   * A key has changed. `number` is its hash, `extra` the record of the client that changed it or -1, `a` the key, and
-   * `b` its database (i32) unless that is 0.
+   * A key has changed. `number` is the key's hash, `extra` the ClientRecords index of the client that changed it (or
+   * -1), `a` the key, and `b` its database (i32), which is omitted for database 0.
    */
   invalidate: 4,
   /** Every key has changed. */
@@ -52,12 +55,12 @@ export const EVENT = {
   /** A line of MONITOR, which is in `a`. */
   monitor: 7,
   /**
-   * The same as `invalidate`, for a key that no prefix covers or that is no longer tracked. `a` is empty: workers know
-   * what their clients read.
+   * Like `invalidate`, for a key that matches no BCAST prefix or that is no longer tracked. `a` is empty, because each
+   * worker stores the keys that its clients have read.
    */
   invalidateRead: 8,
   /**
-   * The listeners of the name `a` get no further records and must be closed. `number` is a TOPIC, PREFIX_TOPIC or
+   * The listeners of the name `a` will receive no more records and must be closed. `number` is a TOPIC, PREFIX_TOPIC or
    * MONITOR_TOPIC.
    */
   overrun: 9,
@@ -72,8 +75,8 @@ export const MONITOR_TOPIC = -1;
 export const ALL_SHARDS = -2;
 
 /**
- * What a worker reads the log for. Other workers set `redirects` when they redirect invalidations to its clients; it is
- * never cleared.
+ * Bit flags for the kinds of records that a worker is interested in. `redirects` is set by other workers when they
+ * redirect invalidations to this worker's clients, and is never cleared.
  */
 export const WANT = { subscriptions: 1, tracking: 2, prefixes: 4, monitor: 8, redirects: 16 } as const;
 const WANT_KINDS = 4;
@@ -84,7 +87,7 @@ const VERSION = 1;
 const HEAD = 1;
 /** Int32 words 4 … 7: number of workers with each bit. */
 const WANTED = 4;
-/** No worker from this number on has ever run. */
+/** Index of the word that stores the highest worker number ever started, plus one. */
 const STARTED = 8;
 const WORKERS = 16;
 
@@ -96,9 +99,9 @@ const EXTRA = 16;
 const A_BYTES = 24;
 const B_BYTES = 28;
 
-/** Bytes to copy under one hold of the lock. */
+/** The maximum number of bytes that a reader copies per lock acquisition. */
 const SLICE_BYTES = 64 * 1024;
-/** Larger buffers of a reader are freed after use. */
+/** A reader frees its buffer after use if the buffer is larger than this. */
 const KEPT_BYTES = 1 << 20;
 
 export interface EventLogMemory {
@@ -147,16 +150,20 @@ export class EventLog {
   private readonly worker: number;
   private readonly wakeWorker: (worker: number) => void;
   /**
-   * The bytes that this thread has appended since it last woke the listeners. Until it does, they may not read at all.
+   * The number of bytes that this thread has appended since it last woke the listeners. Until they are woken, they may
+   * not read any of these bytes.
    */
   private unannouncedBytes = 0;
-  /** The position of the first record that was not shown. It is set when `read` returns READ_LOST. */
+  /** The log position of the first lost record. Set when `read` returns READ_LOST. */
   lostFrom = 0;
 
   private readonly record = new LogRecord();
   private seenVersion = 0;
   private cursor = 0;
-  /** copy[copyStart, copyEnd) has the bytes from the ring that are not handled yet. They end at `cursor`. */
+  /**
+   * copy[copyStart, copyEnd) contains the bytes copied from the ring that have not been processed yet. They end at log
+   * position `cursor`.
+   */
   private copy = NO_BYTES;
   private copyStart = 0;
   private copyEnd = 0;
@@ -177,8 +184,8 @@ export class EventLog {
   }
 
   /**
-   * True if one batch of this thread has filled half of the ring, and threatens to overwrite records that nobody could
-   * read yet.
+   * True if this thread's current batch has filled more than half of the ring, so it risks overwriting records that no
+   * reader has had a chance to read.
    */
   get isInBurst(): boolean {
     return this.unannouncedBytes > this.ringBytes / 2;
@@ -206,7 +213,10 @@ export class EventLog {
     return hasMonitors(this.i32);
   }
 
-  /** Sets or clears a bit for this worker. With its first bit it starts to read, at the head. */
+  /**
+   * Sets or clears a WANT bit for this worker. When its first bit is set, the worker starts reading at the current
+   * head.
+   */
   want(bit: number, on: boolean): void {
     const at = WORKERS + this.worker;
     const before = this.i32[at];
@@ -316,8 +326,8 @@ export class EventLog {
   }
 
   /**
-   * Calls `show`, which must not throw, for about 64 KiB of records, oldest first. Returns READ_ALL, READ_MORE or
-   * READ_LOST.
+   * Reads about 64 KiB of records and calls `show` for each, oldest first. `show` must not throw. Returns READ_ALL,
+   * READ_MORE or READ_LOST.
    */
   read(show: (record: LogRecord) => void): number {
     const version = Atomics.load(this.i32, VERSION);
@@ -372,7 +382,10 @@ export class EventLog {
     return this.copy.readUInt32LE(this.copyStart) - have;
   }
 
-  /** Moves the copied bytes to the front of a buffer with capacity for `bytes`. Returns false without memory. */
+  /**
+   * Moves the unprocessed bytes to the start of a buffer with capacity for `bytes`. Returns false if there is not
+   * enough memory.
+   */
   private reserveFor(bytes: number): boolean {
     const have = this.copyEnd - this.copyStart;
     const capacity = Math.max(bytes, SLICE_BYTES * 2);
@@ -407,7 +420,7 @@ export class EventLog {
   }
 }
 
-/** Returns true if any client is in MONITOR. `control` views EventLogMemory.control. */
+/** Returns true if any client is in MONITOR. `control` is a view of EventLogMemory.control. */
 export function hasMonitors(control: Int32Array): boolean {
   return control[WANTED + 3] !== 0;
 }

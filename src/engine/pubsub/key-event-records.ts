@@ -1,6 +1,6 @@
 /**
- * Keyspace events. A record in the event log has database, key and event. The reader turns it into messages on the
- * channels `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
+ * Keyspace events. A record in the event log contains the database, the key and the event. The reader converts it to
+ * messages on the channels `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
  */
 
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -68,7 +68,7 @@ export function appendKeyEvent(
 }
 
 const channels = new ReplyWriter(1024);
-/** The beginnings of the names of the two channels, indexed by database. */
+/** The cached channel name prefixes for keyspace and keyevent notifications, indexed by database. */
 const keyspacePrefixes: Buffer[] = [];
 const keyeventPrefixes: Buffer[] = [];
 
@@ -85,9 +85,9 @@ function writeKeyeventChannel(out: ReplyWriter, db: number, name: Buffer): void 
 }
 
 /**
- * Returns true if a worker's node sends an event of this shard for the subscription `name`. Cluster clients subscribe
- * at all nodes and need each event once. They subscribe to the channel of a single key at the node that their map names
- * for the key.
+ * Returns true if a per-worker node should deliver an event of this shard to the subscription `name`. Cluster clients
+ * subscribe on all nodes and must receive each event exactly once. The exception is the channel of a single key, to
+ * which they subscribe only on the node that their slot map lists for that key.
  */
 export function isForNode(share: NodeShare | null, topic: number, name: string, shard: number): boolean {
   if (share === null) return true;

@@ -10,7 +10,9 @@ interface PatternListeners {
 /** Subscribers of one name. */
 export interface ListenersOfName {
   readonly all: Set<Listener>;
-  /** Log position of the newest subscription. Records from there on are for all listeners. */
+  /**
+   * The log position of the most recent subscription. Records at or after this position are delivered to all listeners.
+   */
   newest: number;
 }
 
@@ -48,7 +50,7 @@ export class NamedListeners {
   }
 }
 
-/** Subscribers of patterns, in the order of the first subscriptions. */
+/** Subscribers by pattern, in the order in which the patterns were first subscribed to. */
 export class PatternTable {
   private readonly byText = new Map<string, PatternListeners>();
 

@@ -1,6 +1,6 @@
 /**
- * Published messages for the connections of this thread. Each message is written once, and all subscribers get ranges
- * of the same buffer.
+ * Encodes published messages for the connections of this thread. Each message is encoded once, and all subscribers are
+ * sent ranges of the same buffer.
  *
  *   buf   | message | message | message |  the same for RESP3  | message | …
  *         ^ a group: consecutive messages for the same listeners

@@ -8,7 +8,7 @@ import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
 const REDACTED = '(redacted)';
 const SPACE = 32;
 const QUOTE = 34;
-/** Notation of each byte between quotes. */
+/** The escaped representation of each byte value inside a quoted argument. */
 const SHOWN = Array.from({ length: 256 }, (_, byte) => quoteWord(String.fromCharCode(byte)).slice(1, -1));
 
 /** Returns the length of an argument between its quotes, with escapes. */
@@ -31,9 +31,9 @@ function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offs
 let isOverrun = false;
 
 /**
- * Appends the line for a command, unless it is too long for the log. `origin` is the address of the client, or 'lua'.
- * In a burst the monitors are closed instead, so that their lines do not overwrite the records of other clients.
- * They are also closed if the system has no memory for the line.
+ * Appends the MONITOR line for a command, unless the line is too long for the log. `origin` is the client's address, or
+ * 'lua'. During a burst (EventLog.isInBurst) the monitor clients are disconnected instead, so that their lines do not
+ * overwrite the records of other clients. They are also disconnected if there is not enough memory for the line.
  */
 export function appendMonitorLine(
   log: EventLog,
@@ -48,7 +48,8 @@ export function appendMonitorLine(
   if (isOverrun) return;
   const seconds = Math.floor(micros / 1_000_000);
   const head = `+${seconds}.${String(micros - seconds * 1_000_000).padStart(6, '0')} [${db} ${origin.replace(/[\r\n]/g, ' ')}]`;
-  // The length is known before anything is allocated: as a string, the line of a long value would exhaust the heap.
+  // Compute the length first and write into a Buffer, because building the line for a large value as a string could
+  // exhaust the heap.
   let bytes = head.length + '\r\n'.length;
   for (let arg = 0; arg < args.count; arg++) {
     if (!isSecret(arg) && args.length(arg) > log.maxBytes) return;

@@ -1,17 +1,20 @@
-/** The prefixes that a worker's clients track (CLIENT TRACKING ON BCAST PREFIX …). Finds them by key. */
+/**
+ * The prefixes that a worker's clients track (CLIENT TRACKING ON BCAST PREFIX …), with lookup of the prefixes that
+ * match a key.
+ */
 import type { Listener } from './push-listener.ts';
 
 export interface KeyChange {
   readonly key: Buffer;
   readonly db: number;
-  /** Record of the client that changed the key. */
+  /** The ClientRecords index of the client that changed the key. */
   readonly by: number;
   readonly shard: number;
 }
 
 export interface Prefix {
   readonly listeners: Set<Listener>;
-  /** Changed keys with this prefix that its listeners do not know yet. */
+  /** Changed keys with this prefix that have not been sent to its listeners yet. */
   changes: KeyChange[];
 }
 

@@ -1,11 +1,11 @@
 /**
- * Pub/sub, client-side caching and MONITOR of one worker: manages subscriptions, and delivers records of the event log
- * to connections.
+ * Pub/sub, client-side caching and MONITOR for one worker: manages subscriptions, and delivers the records of the event
+ * log to connections.
  *
- * Invariant 1: pushes leave through the connection's outbox, after the replies before them
- *              (rule "durable before visible").
- * Invariant 2: a connection that may have missed a record is closed, or told to empty its cache. So a subscriber that
- *              stays connected has received everything.
+ * Invariant 1: pushes are sent through the connection's outbox, after the replies that precede them
+ * (rule "durable before visible").
+ * Invariant 2: a connection that may have missed a record is either closed or notified to flush its cache. A subscriber
+ * that stays connected has therefore received everything.
  */
 
 import { takeAll } from '../../../native-free-shm/sync/deferred-cleanup.ts';
@@ -32,12 +32,15 @@ const ARRAY = 42;
  */
 export class PushHub {
   readonly log: EventLog;
-  /** Published messages for other nodes, if a feature sends them. They then stay out of the stream of changes. */
+  /**
+   * The log of published messages to send to other nodes, if a feature forwards them. Those messages are then not
+   * written to the stream of changes.
+   */
   remoteLog: EventLog | null = null;
-  /** True if the messages of a transaction leave only with its commit. */
+  /** True if messages published inside a transaction are delivered only when the transaction commits. */
   defersMessages = false;
   readonly transactionMessages: TransactionMessages;
-  /** True if the messages in `batch` must wait for the journals. */
+  /** True if the messages in `batch` must be held until the journals are durable. */
   private isBatchHeld = false;
   readonly registry: SubscriptionRegistry;
   readonly tracking: TrackingClients;
@@ -48,7 +51,7 @@ export class PushHub {
   private readonly channels = new NamedListeners();
   private readonly patterns = new PatternTable();
   private readonly shardChannels = new NamedListeners();
-  /** Selects the receivers during `announce`, and is null otherwise. */
+  /** A filter that selects the receivers during `announce`. Null at all other times. */
   private audience: ((listener: Listener) => boolean) | null = null;
   private lastChannel = '';
   private readonly monitors = new Set<Listener>();
@@ -66,7 +69,7 @@ export class PushHub {
     workers: number;
     hashKey: [number, number];
     wakeWorker: (worker: number) => void;
-    /** Returns true if this record still belongs to the client with this id. */
+    /** Returns true if this ClientRecords index still belongs to the client with this id. */
     isOpen: (record: number, id: number) => boolean;
     /** Finds a client of this worker. */
     byId: (id: number) => Listener | null;
@@ -162,7 +165,10 @@ export class PushHub {
     return true;
   }
 
-  /** Ends all subscriptions to some shard channels, and tells the clients. Must not be called during a batch. */
+  /**
+   * Cancels all subscriptions to the shard channels for which `isLost` returns true, and sends `sunsubscribe` to the
+   * affected clients. Must not be called during a batch.
+   */
   endShardChannels(isLost: (name: string) => boolean, onEnd: (listener: Listener) => void): void {
     const { out } = this;
     const names = this.shardChannels.names().filter(isLost);
@@ -194,7 +200,7 @@ export class PushHub {
     takeAll(this.leaving(listener));
   }
 
-  /** Does the same as `leave` in steps, for a closed connection. */
+  /** Like `leave`, but as a generator that works incrementally. Used for a closed connection. */
   *leaving(listener: Listener): Generator<boolean, void> {
     this.setMonitor(listener, false);
     yield* this.tracking.leaving(listener);
@@ -241,7 +247,10 @@ export class PushHub {
     return more;
   }
 
-  /** Hands all new records to the connections, and may be called during a batch. flush() then sends them. */
+  /**
+   * Queues all new records on their connections without sending them; flush() sends them later. May be called during a
+   * batch.
+   */
   gather(): void {
     while (this.read());
     this.isGathered = this.touched.size > 0;
@@ -258,7 +267,9 @@ export class PushHub {
     this.batch.clear();
   }
 
-  /** Hands new records to the connections. Returns true if there are more. */
+  /**
+   * Reads one slice of the event log and queues its records on their connections. Returns true if more records remain.
+   */
   private read(): boolean {
     if (!this.log.listening || !this.log.hasNews()) return false;
     const outcome = this.log.read(this.onRecord);
@@ -273,7 +284,10 @@ export class PushHub {
     while (this.deliver());
   }
 
-  /** Sends a message of the server itself to some subscribers of this worker. Must not be called during a batch. */
+  /**
+   * Sends a message that the server itself originates to this worker's subscribers of `channel` for which `isFor`
+   * returns true. Must not be called during a batch.
+   */
   announce(channel: string, text: string, isFor: (listener: Listener) => boolean): void {
     const record = Object.assign(new LogRecord(), { kind: EVENT.message, position: Number.POSITIVE_INFINITY });
     this.audience = isFor;
@@ -291,8 +305,8 @@ export class PushHub {
   }
 
   /**
-   * Handles the loss of the records from `position` on, which were overwritten. Closes only the clients that one of
-   * them was for.
+   * Handles the loss of the records from `position` onwards, which were overwritten before this worker read them.
+   * Closes the monitors, and only those subscribers for which a lost record was intended.
    */
   private handleLoss(position: number): void {
     for (const listener of [...this.listeners])
@@ -332,7 +346,7 @@ export class PushHub {
         this.addToBatch(record, this.shardChannels, TOPIC.shardChannel);
         return;
     }
-    // Other records must not overtake messages.
+    // Flush the batched messages first, so that other kinds of records do not overtake them.
     this.batch.flush();
     switch (record.kind) {
       case EVENT.keyEvent:
@@ -356,8 +370,8 @@ export class PushHub {
   }
 
   /**
-   * Returns the record's channel. Messages come in runs for one channel, and comparing a name is cheaper than making
-   * and hashing its string.
+   * Returns the record's channel name, reusing the previous string if it is the same. Consecutive messages often have
+   * the same channel, and comparing bytes is cheaper than creating and hashing a new string.
    */
   private channelOf({ buf, aStart, aEnd }: LogRecord): string {
     const last = this.lastChannel;

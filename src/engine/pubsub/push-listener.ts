@@ -1,4 +1,7 @@
-/** What pub/sub needs of a client connection. Session (src/engine/api/session/session.ts) implements Listener. */
+/**
+ * The interface that pub/sub needs from a client connection. Session (src/engine/api/session/session.ts) implements
+ * Listener.
+ */
 import type { HeapAccount } from '../../../native-free-shm/heap-budget.ts';
 import type { NodeShare } from '../../storage/shard/topology.ts';
 
@@ -13,13 +16,13 @@ export interface SharedPushes {
 
 export interface PushPeer {
   /**
-   * Queues bytes[start, end) after all replies before them. `shard` names the journal that must be durable first (see
-   * EventLog), or is -1.
+   * Queues bytes[start, end) after all earlier replies. `shard` identifies the journal that must be durable before the
+   * bytes are sent (see EventLog), or is -1 for none.
    */
   push(bytes: Buffer, start: number, end: number, shard: number): void;
   /**
-   * Does the same for bytes that several connections get and that depend on no journal. They must not change before
-   * flushPushes().
+   * Like `push`, for bytes that are shared by several connections and depend on no journal. The bytes must not change
+   * until flushPushes() is called.
    */
   pushShared(pushes: SharedPushes, start: number, end: number): void;
   flushPushes(): void;
@@ -56,20 +59,21 @@ export class Subscriptions {
 
 export interface Listener {
   readonly id: number;
-  /** The number of its shared record; see src/engine/stats/client-records.ts. */
+  /** The client's index in ClientRecords (src/engine/stats/client-records.ts). */
   readonly record: number;
   readonly resp: 2 | 3;
   readonly peer: PushPeer | null;
-  /** Its subscriptions and prefixes are reserved here. */
+  /** The heap account to which the client's subscriptions and tracking prefixes are charged. */
   readonly heap: HeapAccount;
-  /** The shards whose keyspace events it gets, or null for all. */
+  /** The shards whose keyspace events the client receives, or null for all shards. */
   readonly share: NodeShare | null;
-  /** Its subscriptions, or null before the first one. */
+  /** The client's subscriptions, or null if it has never subscribed. */
   subscriptions: Subscriptions | null;
   isSubscriber: boolean;
   isMonitor: boolean;
   /**
-   * Returns true if the client's user may read this key of database `db` now. With -1 for `db`, only the name counts.
+   * Returns true if the client's user currently has read permission for this key in database `db`. If `db` is -1, only
+   * the key name is checked.
    */
   mayReadKey(key: Buffer, db: number): boolean;
 }

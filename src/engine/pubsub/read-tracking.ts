@@ -8,7 +8,7 @@ import type { TrackingClients } from './tracking-clients.ts';
 
 const NO_KEY = Buffer.alloc(0);
 
-/** Knows the client of the running command, and enters the keys that it reads into the shared tracking table. */
+/** Stores the client of the running command, and adds the keys that the command reads to the shared tracking table. */
 export class ReadTracking {
   private readonly clients: TrackingClients;
   private readonly log: EventLog;
@@ -16,9 +16,9 @@ export class ReadTracking {
   private listener: Listener | null = null;
   /** The worker of the client whose reads are registered, or -1 if the running command registers none. */
   readerWorker = -1;
-  /** Shared record of the client that sent the running command. */
+  /** The ClientRecords index of the client that sent the running command. */
   client = -1;
-  /** The setting tracking-table-max-keys. If it is 0, only the size of the table is a limit. */
+  /** The tracking-table-max-keys setting. If it is 0, the only limit is the size of the table. */
   maxKeys = 0;
 
   constructor(clients: TrackingClients, log: EventLog, worker: number) {
@@ -28,8 +28,8 @@ export class ReadTracking {
   }
 
   /**
-   * Sets the client of the next command, which is a client of this thread. `tracks` says whether its reads are
-   * registered.
+   * Sets the client of the next command, for a client served by this thread. `tracks` is true if the keys that the
+   * command reads must be tracked.
    */
   begin(listener: Listener, tracks: boolean): void {
     this.client = listener.record;
@@ -38,8 +38,8 @@ export class ReadTracking {
   }
 
   /**
-   * Sets the client of the next command, which another worker has forwarded. That worker has called remember() for its
-   * keys.
+   * Sets the client of the next command, for a command forwarded by another worker. That worker has already called
+   * remember() for the command's keys.
    */
   beginForwarded(record: number, worker: number, tracks: boolean): void {
     this.client = record;
@@ -57,13 +57,13 @@ export class ReadTracking {
     const { table } = this.clients;
     if (this.listener !== null) this.clients.remember(this.listener, hash, buf, start, end);
     if (table.isFull(shard)) this.evictFrom(shard);
-    // A key that cannot be tracked is invalidated at once, so that no client keeps it.
+    // If the key cannot be tracked, invalidate it immediately so that no client caches it.
     if (!table.register(shard, hash, this.readerWorker)) this.invalidate(hash);
   }
 
   /**
-   * Removes a key of this shard if too many keys are tracked. Returns false if there are not, or if this shard has
-   * none. Needs its latch.
+   * Evicts and invalidates one tracked key of this shard if the total exceeds `maxKeys`. Returns false if the limit is
+   * not exceeded or the shard has no tracked keys. The caller must hold the shard's latch.
    */
   evict(shard: number): boolean {
     const { table } = this.clients;

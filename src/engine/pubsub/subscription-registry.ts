@@ -1,23 +1,24 @@
 /**
- * The subscriptions of all workers, in shared memory: how many connections of each worker have subscribed to each
- * channel, pattern and shard channel. PUBLISH takes its reply from these counts. Each worker knows its connections
- * (local-subscribers.ts).
+ * The subscriptions of all workers, in shared memory: for each channel, pattern and shard channel, the number of
+ * subscribed connections per worker. PUBLISH computes its reply from these counts. Each worker stores its own
+ * connections (local-subscribers.ts).
  *
- * Writers also learn here whether anybody wants a keyspace event, or the change of a key with a tracked prefix.
+ * Writers also use the registry to check whether any client wants a keyspace event, or the change of a key with a
+ * tracked prefix.
  *
  *   control   Int32: lock | roots of the tables, 0 before their first name | their counts of names | channels of keyspace events | prefixes of each length
  *   arena     entries: hash, bytes of the name, topic, 1: overrun, position of the last record + 1 (two words), one
  *             count per worker, name
  *
- * Invariant 1: tables and arena are read and changed under the lock only. It is taken after all latches and before the
- *              log's lock.
- * Invariant 2: a message is appended to the log under the same hold of the lock that counts its receivers, and a
- *              subscription begins at the head of the log under its own hold. So exactly the counted connections
- *              receive the message, unless they unsubscribe before.
- * Invariant 3: an entry knows the last record that was appended for it. So a worker that has lost records knows whose
- *              they were.
- * Invariant 4: a name that is *overrun* gets no records until it has a new subscriber. EVENT.overrun closes the earlier
- *              ones.
+ * Invariant 1: the tables and the arena are accessed only under the lock. The lock is acquired after all latches and
+ * before the log's lock.
+ * Invariant 2: a message is appended to the log in the same critical section that counts its receivers, and a
+ * subscription reads its start position (the log's head) in the critical section that adds it. Exactly the counted
+ * connections therefore receive the message, unless they unsubscribe first.
+ * Invariant 3: each entry stores the position of the last record appended for it, so a worker that has lost records can
+ * determine which subscriptions were affected.
+ * Invariant 4: no records are appended for an *overrun* name until it gets a new subscriber. EVENT.overrun closes the
+ * existing subscribers.
  */
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
 import { OFFSET_MASK, SEGMENT_SHIFT } from '../../../native-free-shm/memory/arena-layout.ts';
@@ -30,14 +31,17 @@ import { EVENT, type EventLog, RECORD_HEADER_BYTES } from './event-log.ts';
 
 /** Kinds of subscriptions. */
 export const TOPIC = { channel: 0, pattern: 1, shardChannel: 2 } as const;
-/** The prefixes of CLIENT TRACKING BCAST. They are registered with their first MAX_PREFIX_BYTES. */
+/** The topic for CLIENT TRACKING BCAST prefixes. Only the first MAX_PREFIX_BYTES bytes of a prefix are registered. */
 export const PREFIX_TOPIC = 3;
 export const MAX_PREFIX_BYTES = 255;
-/** Patterns that may match keyspace events have a table of their own, so that other patterns cost a write nothing. */
+/**
+ * The table for patterns that may match keyspace event channels. They are kept separately so that writes need not test
+ * the other patterns.
+ */
 const EVENT_PATTERNS = 4;
 const TABLES = 5;
 const EVENT_CHANNEL_START = '__key';
-/** The bytes `b` of an EVENT.invalidate. */
+/** Scratch buffer for the database number, which is field `b` of an EVENT.invalidate record. */
 const DATABASE = Buffer.alloc(4);
 
 const LOCK = 0;
@@ -53,7 +57,7 @@ const LAST_HIGH = 4;
 const LAST_LOW = 5;
 const LOW_RANGE = 2 ** 30;
 const COUNT_WORDS_AT = 6;
-/** The same limit as for keys. */
+/** The maximum length of a channel name or pattern, which is the same as for keys. */
 export const MAX_NAME_BYTES = (1 << 24) - 2;
 /** The default address space for names. */
 export const REGISTRY_BYTES = 2 ** 30;
@@ -63,7 +67,9 @@ export interface RegistryMemory {
   arena: ArenaMemory;
 }
 
-/** Returns the memory of an empty registry. One thread calls it for all. */
+/**
+ * Allocates the shared memory of an empty registry. One thread calls this and shares the result with all other threads.
+ */
 export function createRegistry(arenaBytes = REGISTRY_BYTES): RegistryMemory {
   return { control: new SharedArrayBuffer(CONTROL_WORDS * 4), arena: createArenaMemory(tableCapacity(arenaBytes)) };
 }
@@ -87,7 +93,8 @@ function tableOf(topic: number, name: Buffer): number {
 }
 
 /**
- * A worker's view of the shared subscription counts. It appends a record to the event log only if somebody wants it.
+ * A worker's view of the shared subscription counts. Its publish methods append a record to the event log only if the
+ * record has a subscriber.
  */
 export class SubscriptionRegistry {
   private readonly words: Int32Array;
@@ -97,7 +104,7 @@ export class SubscriptionRegistry {
   private readonly worker: number;
   private readonly workers: number;
   private readonly nameAt: number;
-  /** The entries that the next record is for, in the first `matchCount` elements. */
+  /** The registry entries that match the record being published. Only the first `matchCount` elements are valid. */
   private readonly matches: number[] = [];
   private matchCount = 0;
   /** Maps an entry to the bytes of the log that it has used since this thread's burst began. */
@@ -124,8 +131,8 @@ export class SubscriptionRegistry {
   }
 
   /**
-   * Adds a subscription of a connection of this worker. Returns the head of the log at this moment, or -1 if there is
-   * no memory.
+   * Registers a subscription for a connection of this worker. Returns the current head of the log, which is where the
+   * subscription starts, or -1 if there is not enough memory.
    */
   add(topic: number, name: Buffer, log: EventLog): number {
     lockWord(this.words, LOCK);
@@ -219,9 +226,9 @@ export class SubscriptionRegistry {
   // ---- appending records that somebody wants
 
   /**
-   * Publishes a message on a channel or shard channel. Returns the number of receivers. Without any, or with `log`
-   * null, nothing is appended. Name and message together must not exceed `log.maxBytes`. `shard` is as in the log's
-   * records.
+   * Publishes a message on a channel or shard channel, and returns the number of receivers. Nothing is appended if
+   * there are no receivers or `log` is null. Name and message together must not exceed `log.maxBytes`. `shard`
+   * identifies the journal that must be durable before delivery (see EventLog).
    */
   publish(
     isShard: boolean,
@@ -256,8 +263,9 @@ export class SubscriptionRegistry {
   }
 
   /**
-   * Appends an EVENT.keyEvent for key[start, end) if one of its channels has a subscriber. Their names are channels[0,
-   * middle) and channels[middle, channelsEnd); an empty one is not in use.
+   * Appends an EVENT.keyEvent for key[start, end) if its keyspace or keyevent channel has a subscriber. `channels`
+   * contains the two channel names, split at `middle` and ending at `channelsEnd`. An empty name means that the channel
+   * is disabled.
    */
   publishKeyEvent(
     log: EventLog,
@@ -327,8 +335,8 @@ export class SubscriptionRegistry {
   }
 
   /**
-   * Returns true if a match wants a record with `bytes` of payload. In a burst it first gives up the names that take
-   * too much of the log.
+   * Returns true if any matched entry should receive a record with `bytes` of payload. During a burst, it first marks
+   * the names that use too much of the log as overrun.
    */
   private admit(log: EventLog, bytes: number): boolean {
     const { burstBytes } = this;
@@ -396,8 +404,8 @@ export class SubscriptionRegistry {
   }
 
   /**
-   * Calls `visit` for each name of a topic that has subscribers. It runs under the lock, and the bytes are valid during
-   * the call.
+   * Calls `visit` for each name of a topic that has subscribers. `visit` runs under the lock, and the bytes are valid
+   * only during the call.
    */
   forEachName(topic: number, visit: (bytes: Buffer, start: number, end: number) => void): void {
     const visitEntry = (entry: number): void => {

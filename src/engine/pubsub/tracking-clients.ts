@@ -1,13 +1,13 @@
 /**
- * Client-side caching (CLIENT TRACKING) for the clients of one worker: knows which client has read which keys, and
+ * Client-side caching (CLIENT TRACKING) for the clients of one worker: records which client has read which keys, and
  * sends invalidations.
  *
- * Invariant 1: a client's key is remembered here before the command that reads it runs. So when that command registers
- *              the key in the shared table and an invalidation follows, the client is found here.
- * Invariant 2: the connection queues an invalidation after the reply of the read that it concerns. So a client never
- *              keeps an outdated value for good.
- * Invariant 3: a key that is not remembered for lack of memory is followed by EVENT.trackingFull, which empties the
- *              caches of all readers.
+ * Invariant 1: a key is recorded here for a client before the command that reads the key runs. Any invalidation that
+ * follows the key's registration in the shared table therefore finds the client here.
+ * Invariant 2: the connection queues an invalidation after the reply to the corresponding read, so a client never
+ * caches a stale value permanently.
+ * Invariant 3: if a key cannot be recorded for lack of memory, an EVENT.trackingFull follows, which flushes the caches
+ * of all clients that have read keys.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -26,13 +26,13 @@ export interface TrackingOptions {
   noLoop: boolean;
   /** The id of the client that receives the invalidations, or 0 for the client itself. */
   redirect: number;
-  /** Shared record of that client. */
+  /** The ClientRecords index of the `redirect` client. */
   redirectRecord: number;
   /** The prefixes (latin1), which are used only with `broadcast`. '' stands for all keys. */
   prefixes: string[];
 }
 
-/** The options of a client, and its last CLIENT CACHING. */
+/** A client's tracking state: its options and its pending CLIENT CACHING choice. */
 export interface Tracking extends TrackingOptions {
   /** The argument of CLIENT CACHING, for the next command or transaction. */
   caching: boolean | null;
@@ -43,15 +43,15 @@ export interface Tracking extends TrackingOptions {
 interface TrackedKey {
   readonly key: Buffer;
   readonly listeners: Set<Listener>;
-  /** Another key with the same hash. */
+  /** The next key with the same hash (collision chain), or null. */
   readonly next: TrackedKey | null;
 }
 
 export const INVALIDATE_CHANNEL = '__redis__:invalidate';
 
 /**
- * Estimates of heap memory: a key, each client in its set, and a client's session, which the sets keep alive after it
- * has disconnected.
+ * Estimated heap sizes of a tracked key, of each client entry in a key's set, and of a client's session, which those
+ * sets keep alive after the client disconnects.
  */
 const KEY_HEAP_BYTES = 400;
 const ITEM_HEAP_BYTES = 48;
@@ -64,7 +64,8 @@ function registeredName(prefix: string): Buffer {
 }
 
 /**
- * Keeps the names of keys and prefixes on this thread's heap, and learns of changes from the event log (`onRecord`).
+ * Stores the tracked key names and prefixes on this thread's heap, and receives changes from the event log
+ * (`onRecord`).
  */
 export class TrackingClients {
   readonly table: TrackingTable;
@@ -78,11 +79,11 @@ export class TrackingClients {
   private readonly states = new Map<Listener, Tracking>();
   /** The keys that clients have read, by hash. */
   private keys = new Map<number, TrackedKey>();
-  /** Sum of the listeners of all keys. */
+  /** The total number of (key, client) pairs in `keys`. */
   private items = 0;
   /** The clients that have read keys since all keys were last forgotten. */
   private readonly readers = new Set<Listener>();
-  /** The memory of `keys` and `readers`. */
+  /** The estimated heap size of `keys` and `readers`, in bytes. */
   private keyBytes = 0;
   private isFull = false;
   private readonly prefixes = new PrefixTable();
@@ -114,8 +115,8 @@ export class TrackingClients {
   // ---- CLIENT TRACKING
 
   /**
-   * Starts tracking for a client, or changes its options. New prefixes are added to those it has. Returns null, and
-   * changes nothing, if there is no memory for them.
+   * Enables tracking for a client, or updates its options. New prefixes are added to the existing prefixes. Returns
+   * null and changes nothing if there is not enough memory for them.
    */
   start(listener: Listener, options: TrackingOptions): Tracking | null {
     this.markAllChanges();
@@ -134,7 +135,10 @@ export class TrackingClients {
     return state;
   }
 
-  /** Reserves memory for all prefixes or none, and tells the writers about them. */
+  /**
+   * Reserves memory for the prefixes and adds them to the shared registry, where writers look them up. All or nothing:
+   * returns false if any prefix fails.
+   */
   private register(listener: Listener, prefixes: readonly string[]): boolean {
     if (prefixes.length > 0) this.log.want(WANT.prefixes, true);
     for (const [i, prefix] of prefixes.entries()) {
@@ -157,13 +161,17 @@ export class TrackingClients {
     takeAll(this.leaving(listener));
   }
 
-  /** Does the same as `stop` in steps. After the first one the client receives no more invalidations. */
+  /**
+   * Like `stop`, but as a generator that works incrementally. The client receives no more invalidations after the first
+   * step.
+   */
   *leaving(listener: Listener): Generator<boolean, void> {
     const state = this.states.get(listener);
     if (state === undefined) return;
     this.states.delete(listener);
     this.table.addTo(this.worker, TRACKED.clients, -1);
-    // Without clients this worker reads no invalidations, so nothing else would remove these keys.
+    // Drop all keys now: with no tracking clients left, this worker stops reading invalidations, so nothing else would
+    // remove them.
     if (this.states.size === 0) this.forgetKeys();
     for (const prefix of state.prefixes) {
       if (this.prefixes.remove(prefix, listener)) this.table.addTo(this.worker, TRACKED.prefixes, -1);
@@ -309,9 +317,9 @@ export class TrackingClients {
   }
 
   /**
-   * Handles the loss of the records from `position` on. Closes the clients whose prefixes one of them was for. The
-   * others may have missed an invalidation of a key that they have read, or of all keys, so they empty their caches. So
-   * do `redirectTargets`.
+   * Handles the loss of the records from `position` onwards. Closes the BCAST clients whose prefixes matched a lost
+   * record. All other tracking clients and `redirectTargets` may have missed an invalidation, so they are notified to
+   * flush their caches.
    */
   handleLoss(position: number, redirectTargets: readonly Listener[]): void {
     this.closeWhere((prefix) => this.registry.lastRecord(PREFIX_TOPIC, registeredName(prefix)) >= position);
@@ -319,7 +327,10 @@ export class TrackingClients {
     for (const target of redirectTargets) this.sendTo(target, true, NO_BYTES, 0, 0, ALL_SHARDS);
   }
 
-  /** Closes the clients of a prefix that gets no more records. `name` is the prefix as the registry has it. */
+  /**
+   * Closes the clients that track an overrun prefix. `name` is the prefix as stored in the registry, truncated to
+   * MAX_PREFIX_BYTES.
+   */
   closeOverrun(name: string): void {
     this.closeWhere((prefix) => prefix.slice(0, MAX_PREFIX_BYTES) === name);
   }
@@ -332,7 +343,7 @@ export class TrackingClients {
     this.readers.clear();
     this.keyBytes = 0;
     this.isFull = false;
-    // This makes a new map, because clearing one with a million keys takes long.
+    // Replace the map instead of clearing it, because clearing a map with a million keys is slow.
     if (this.keys.size > 0) this.keys = new Map();
     this.countItems(-this.items);
   }
@@ -340,8 +351,8 @@ export class TrackingClients {
   // ---- sending
 
   /**
-   * Sends an invalidation to a client, or to the one it redirects to. bytes[start, end) is a RESP array of keys, or
-   * empty for all keys.
+   * Sends an invalidation to a client, or to its redirect target. bytes[start, end) is a RESP array of keys, or empty
+   * to invalidate all keys.
    */
   private tell(listener: Listener, state: Tracking, bytes: Buffer, start: number, end: number, shard: number): void {
     if (state.redirect === 0) return this.sendTo(listener, false, bytes, start, end, shard);

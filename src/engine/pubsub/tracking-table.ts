@@ -1,17 +1,18 @@
 /**
- * Tracked keys (CLIENT TRACKING) in shared memory. Each shard has a table from the hash of a key to the workers whose
- * clients have read it. A command that changes a key removes it here and appends an invalidation to the event log. The
- * workers know the clients and the names of the keys (tracking-clients.ts). Keys with equal hashes are invalidated
- * together, which costs clients an extra read but is always correct.
+ * Tracked keys (CLIENT TRACKING) in shared memory. Each shard has a table that maps the hash of a key to the workers
+ * whose clients have read the key. A command that changes a key removes the key from the table and appends an
+ * invalidation to the event log. The workers store the clients and the key names (tracking-clients.ts). Keys with equal
+ * hashes are invalidated together, which costs clients an extra read but is always correct.
  *
  *   table of a shard    slots of three Int32: hash | workers 0 … 31 | workers 32 … 63        both 0: a free slot
  *   counts              16 Int32 per shard: keys in its table | slot where eviction continues
  *
- * Linear probing. Removing a key moves later slots back, so there are no tombstones.
+ * The tables use linear probing with backward-shift deletion, so there are no tombstones.
  *
- * Invariant 1: a shard's table is read and changed under the latch of that shard only. Its count may be read without.
- * Invariant 2: a key is registered under the same hold of the latch that reads it, and invalidated under the same hold
- *              that changes it. So a client either reads the new value, or the change finds its key here.
+ * Invariant 1: a shard's table is accessed only under that shard's latch. Its count may be read without the latch.
+ * Invariant 2: a key is registered within the same latch acquisition that reads it, and invalidated within the same
+ * latch acquisition that changes it. So either the client reads the new value, or the change finds the key in the
+ * table.
  */
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { tableCapacity } from '../../../native-free-shm/system-room.ts';
@@ -20,7 +21,7 @@ const SLOT_WORDS = 3;
 const LINE_WORDS = 16;
 const COUNT = 0;
 const HAND = 1;
-/** The size of one shard's table. It is committed as a whole for its first key. */
+/** The size of one shard's table. The whole table is committed when its first key is registered. */
 const TABLE_BYTES = 2 ** 21 * SLOT_WORDS * 4;
 
 export interface TrackingMemory {
@@ -43,7 +44,10 @@ export function createTrackingTable(workers: number, shards: number): TrackingMe
   };
 }
 
-/** One thread's view of the tables. They do not grow: ask `isFull`, and `evict`, before `register`. */
+/**
+ * One thread's view of the tracking tables. The tables do not grow: before `register`, check `isFull` and call `evict`
+ * if necessary.
+ */
 export class TrackingTable {
   private readonly tables: readonly GrowingMemory[];
   private readonly counts: Int32Array;
@@ -111,14 +115,14 @@ export class TrackingTable {
     return true;
   }
 
-  /** Empties a shard's table, for FLUSHALL: its invalidation names no keys. */
+  /** Empties a shard's table. Used for FLUSHALL, which invalidates all keys at once instead of individually. */
   clear(shard: number): void {
     if (this.countOf(shard) === 0) return;
     this.tables[shard].i32.fill(0);
     this.counts[shard * LINE_WORDS + COUNT] = 0;
   }
 
-  /** Removes any key and returns its hash, or null if the table is empty. */
+  /** Removes an arbitrary key and returns its hash, or returns null if the table is empty. */
   evict(shard: number): number | null {
     if (this.countOf(shard) === 0) return null;
     const table = this.tables[shard].i32;
@@ -145,7 +149,10 @@ export class TrackingTable {
     return (hash >>> 0) % this.slots;
   }
 
-  /** Frees a slot and moves back the keys that probing would no longer find. */
+  /**
+   * Frees a slot, and shifts back the following keys that probing would otherwise no longer find (backward-shift
+   * deletion).
+   */
   private free(shard: number, freed: number): void {
     const table = this.tables[shard].i32;
     this.counts[shard * LINE_WORDS + COUNT]--;
@@ -154,7 +161,7 @@ export class TrackingTable {
       const at = slot * SLOT_WORDS;
       if ((table[at + 1] | table[at + 2]) === 0) break;
       const home = this.home(table[at]);
-      // A key stays in its slot if its home is after the hole and not after the slot. The slots form a circle.
+      // A key stays in place if its home slot lies in the cyclic range (hole, slot].
       const isBehind = hole <= slot ? home > hole && home <= slot : home > hole || home <= slot;
       if (isBehind) continue;
       table.copyWithin(hole * SLOT_WORDS, at, at + SLOT_WORDS);

@@ -1,7 +1,7 @@
 /**
- * Where a commit can fail (ReplyLedger) or a transaction can roll back, the messages that EXEC or a script publishes
- * wait here. They usually announce its writes, so they enter the event log after its records, and reach subscribers
- * only if those are committed (rule "durable before visible").
+ * Buffers the messages that EXEC or a script publishes, when the commit can fail (ReplyLedger) or the transaction can
+ * roll back. Such messages usually announce the transaction's writes, so they are appended to the event log after its
+ * records, and reach subscribers only if those records are committed (rule "durable before visible").
  *
  *   messages   | u32 1: shard channel | u32 bytes of the name | u32 bytes of the text | name | text |  the next message …
  */
@@ -23,7 +23,7 @@ export class TransactionMessages {
     this.registry = registry;
   }
 
-  /** The total size of the kept messages. */
+  /** The total size of the buffered messages. */
   get bytes(): number {
     return this.messages.pos;
   }
@@ -39,7 +39,7 @@ export class TransactionMessages {
     messages.raw(buf, start, end);
   }
 
-  /** Publishes the kept messages. Call it after the operation has published its records. */
+  /** Publishes the buffered messages. Call it after the operation has published its records. */
   release(): void {
     const { buf, pos } = this.messages;
     for (let at = 0; at < pos; ) {
@@ -52,7 +52,7 @@ export class TransactionMessages {
     this.discard();
   }
 
-  /** Drops the kept messages. */
+  /** Discards the buffered messages. */
   discard(): void {
     this.messages.rewind(0);
   }

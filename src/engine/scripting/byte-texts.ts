@@ -1,20 +1,22 @@
 /**
- * Converts between bytes and strings with one character per byte. A call into Node.js costs as much as some dozen bytes
- * in JavaScript.
+ * Converts between bytes and latin1 strings. Short strings are converted in JavaScript, because a call into Node.js's
+ * native code costs as much as converting a few dozen bytes.
  */
 import { allocate, allocateText } from '../../lua/runtime/limits.ts';
 
 const SHORT_BYTES = 40;
-/** Longer strings are copied by a call, shorter ones by a loop. */
+/** Strings longer than this are written with a native call, and shorter strings with a JavaScript loop. */
 const SHORT_CHARACTERS = 14;
 /**
- * Node.js keeps strings of about a megabyte and more outside of the heap, where the limit of scripts would not see
- * them.
+ * The largest slice decoded at once. Node.js stores strings of about a megabyte or more outside the heap, where they
+ * would escape the script memory limit.
  */
 const MAX_SLICE_BYTES = 1_000_000;
 const STRING_HEAD_BYTES = 24;
 
-/** What `toString` and `write` call after they have looked up the encoding. */
+/**
+ * The internal Buffer methods that `toString` and `write` dispatch to. Calling them directly skips the encoding lookup.
+ */
 interface Latin1Buffer extends Buffer {
   latin1Slice(start: number, end: number): string;
   latin1Write(text: string, start: number, length: number): number;
@@ -22,15 +24,18 @@ interface Latin1Buffer extends Buffer {
 
 type Read = (bytes: Buffer, start: number) => string;
 
-/** A reader for each length. String.fromCharCode makes the string at once if it gets all characters as arguments. */
+/**
+ * A generated decoder for each length up to SHORT_BYTES. Passing all characters to String.fromCharCode as arguments
+ * creates the string in one step.
+ */
 const SHORT: readonly Read[] = Array.from({ length: SHORT_BYTES + 1 }, (_, length) => {
   const codes = Array.from({ length }, (_, i) => `bytes[start+${i}]`);
   return new Function('bytes', 'start', `return String.fromCharCode(${codes.join()})`) as Read;
 });
 
 /**
- * Returns bytes[start, end) as a string that counts for the running script's memory. Throws "not enough memory" before
- * the string is made.
+ * Returns bytes[start, end) as a string, charged to the running script's memory. Throws "not enough memory" before
+ * creating the string if it would exceed the limit.
  */
 export function countedTextOf(bytes: Buffer, start: number, end: number): string {
   const length = end - start;
@@ -44,7 +49,8 @@ export function countedTextOf(bytes: Buffer, start: number, end: number): string
 }
 
 function longTextOf(bytes: Latin1Buffer, start: number, end: number): string {
-  // The slices are garbage at once, and the heap has space for one such copy beyond the limit.
+  // Charge only the joined string. The slices become garbage immediately, and the heap has enough headroom above the
+  // limit for one such copy.
   allocateText(end - start);
   const slices: string[] = [];
   for (let at = start; at < end; at += MAX_SLICE_BYTES)

@@ -1,19 +1,19 @@
 /**
- * Bounds the compiled code that a thread keeps. What is dropped is compiled again from the shared store when it is
- * needed.
+ * Limits the amount of compiled code that a thread caches. Evicted code is recompiled from the shared store on demand.
  */
 
 export interface CachedCode {
-  /** The heap memory that it takes. */
+  /** The heap memory used by the compiled code. */
   readonly bytes: number;
-  /** Its user sets this with each call. It then survives the next round of eviction. */
+  /** The reference bit, set by the caller on each use. An entry with this bit set survives the next eviction pass. */
   isUsed: boolean;
 }
 
 const MAX_ENTRIES = 10_000;
 
 /**
- * A map by name that evicts its oldest entries first. An entry whose `isUsed` the caller has set gets a second chance.
+ * A cache by name with second-chance (CLOCK) eviction: the oldest entries are evicted first, except that an entry with
+ * `isUsed` set is requeued once.
  */
 export class CodeCache<Entry extends CachedCode> {
   bytes = 0;
@@ -34,8 +34,8 @@ export class CodeCache<Entry extends CachedCode> {
   }
 
   /**
-   * Adds or replaces an entry, and evicts others until all fit into `maxBytes`. The new one stays even if it alone is
-   * larger.
+   * Adds or replaces an entry, and evicts other entries until the total fits into `maxBytes`. The new entry is kept
+   * even if it alone exceeds `maxBytes`.
    */
   set(name: string, entry: Entry, maxBytes: number): void {
     const { entries } = this;

@@ -1,6 +1,7 @@
 /**
- * Makes Lua values of the replies of commands, as Redis converts them. Every `redis.call` ends here, and its memory
- * counts for the script, so it does not build the trees of src/resp/reply-decoder.ts first.
+ * Converts command replies (RESP) to Lua values, following Redis's conversion rules. It parses the bytes directly
+ * instead of using the trees of src/resp/reply-decoder.ts, because every `redis.call` goes through it and its memory is
+ * charged to the script.
  */
 
 import { allocate, checkArrayLength } from '../../lua/runtime/limits.ts';
@@ -11,7 +12,7 @@ import { countedTextOf } from './byte-texts.ts';
 const CR = 13;
 const NO_BYTES = Buffer.alloc(0);
 
-/** Reads one reply after the other from a buffer. */
+/** Parses RESP replies from a buffer into Lua values. */
 export class CommandValues {
   private buf: Buffer = NO_BYTES;
   private pos = 0;
@@ -25,7 +26,7 @@ export class CommandValues {
     return this.value();
   }
 
-  /** Lets go of the last buffer, which may be large. */
+  /** Drops the reference to the last buffer, which may be large. */
   release(): void {
     this.buf = NO_BYTES;
   }
@@ -62,7 +63,7 @@ export class CommandValues {
 
   private bulk(): LuaValue {
     const length = this.number();
-    // This is the null of RESP2.
+    // A negative length is the RESP2 null, which becomes false in Lua.
     if (length < 0) return false;
     const start = this.pos;
     this.pos = start + length + 2;
@@ -105,7 +106,7 @@ export class CommandValues {
       case 61: // =
         return this.verbatim();
       case 124: // |
-        // Lua has no representation for attributes.
+        // Parse and discard the attribute map, which has no Lua representation.
         this.map();
         return this.value();
       default:

@@ -46,23 +46,29 @@ import { writeResult } from './script-results.ts';
 
 const SCRIPT = 'user_script';
 const FUNCTION = 'user_function';
-/** While a script runs, the thread serves other clients this often. */
+/** The interval at which the thread serves other clients while a script runs. */
 const LOOK_MS = 1;
-/** Marks that the script has not checked the clock yet. Most scripts end before they do. */
+/** The value of `lastPollMs` until the script first checks the clock. Most scripts finish before that. */
 const NOT_LOOKED = -1;
 /** The log level of warnings. */
 const WARNING = 3;
 const LOAD_TIMEOUT = 'ERR Error registering functions: FUNCTION LOAD timeout';
-/** SCRIPT KILL cannot reach the compiler, so it has a timeout. The largest usual source needs a tenth of it. */
+/**
+ * Compilation has a timeout because SCRIPT KILL cannot interrupt the compiler. The largest typical source needs a tenth
+ * of this time.
+ */
 const COMPILE_TIMEOUT_MS = 10_000;
 const COMPILE_TIMEOUT = 'the source takes too long to compile';
 const IS_RUNNING = 'a script is running';
 /** The min heap memory that a compiled script takes, as measured. */
 const BYTES_PER_SCRIPT = 3000;
-/** These are fractions of the heap that scripts may use. */
+/**
+ * Fractions of the scripts' heap limit: CODE_SHARE for compiled code, and LAZY_TEXT_SHARE for concatenated strings that
+ * V8 has not flattened yet.
+ */
 const CODE_SHARE = 1 / 8;
 const LAZY_TEXT_SHARE = 1 / 8;
-/** The text of an error is copied several times on its way to the client, so a longer one is cut off. */
+/** Longer error messages are truncated, because a message is copied several times on its way to the client. */
 const MAX_ERROR_LENGTH = 1024 * 1024;
 
 export interface EngineDeps {
@@ -98,7 +104,7 @@ export class CompiledEngine implements ScriptEngine {
   private readonly functions = new Map<string, LuaFunction>();
   private lookedMs = Number.NaN;
   private isCompiling = false;
-  /** The uptime at which the compiler or the code of a library runs out of time. */
+  /** The deadline, in uptime ms, for the current compilation or library load. Infinity otherwise. */
   private endsMs = Number.POSITIVE_INFINITY;
 
   constructor(deps: EngineDeps) {
@@ -149,7 +155,8 @@ export class CompiledEngine implements ScriptEngine {
   run(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
     const { globals } = this.library;
     this.begin();
-    // A function gets no such allowance, because its strings can outlive the call.
+    // Allow unflattened concatenated strings only in scripts. Functions (FCALL) get no such allowance, because their
+    // strings can outlive the call.
     run.lazyBytes = this.heap.maxBytes * LAZY_TEXT_SHARE;
     try {
       globals.replace('KEYS', tableOf(args, firstKey, firstKey + keys));
@@ -158,7 +165,7 @@ export class CompiledEngine implements ScriptEngine {
     } catch (thrown) {
       return this.fail(thrown);
     } finally {
-      // The functions of libraries have the same globals.
+      // Clear KEYS and ARGV, because library functions share the same globals table.
       globals.replace('KEYS', undefined);
       globals.replace('ARGV', undefined);
       this.end();
@@ -192,9 +199,9 @@ export class CompiledEngine implements ScriptEngine {
     if (this.deps.hasFixedRandom === true) seedRandom(0);
   }
 
-  /** True if `mayGoOn` has ended the script, for example because `ScriptHost.runsOn` said so. */
+  /** True if `mayContinue` has terminated the script, for example because `ScriptHost.runsOn` returned false. */
   private hasEnded = false;
-  /** Why the script must end although nobody has stopped it. */
+  /** The resource shortage for which the script must be terminated, or null. */
   private shortage: 'not enough memory' | 'stack overflow' | null = null;
 
   private readonly mayGoOn = (): boolean => {
@@ -202,7 +209,8 @@ export class CompiledEngine implements ScriptEngine {
     if (this.lookedMs === NOT_LOOKED) this.lookedMs = nowMs;
     if (nowMs - this.lookedMs < LOOK_MS) return true;
     this.lookedMs = nowMs;
-    // Without heap and stack space for the commands of other clients, the script could stay here for good.
+    // Terminate the script if too little heap or stack remains to run other clients' commands. Otherwise it could block
+    // this thread indefinitely.
     this.shortage = isHeapFull() ? 'not enough memory' : hasCapacity() ? null : 'stack overflow';
     run.isInServer = true;
     this.hasEnded = this.shortage !== null || nowMs > this.endsMs || !(this.isCompiling || this.deps.host.runsOn());
@@ -211,7 +219,10 @@ export class CompiledEngine implements ScriptEngine {
     return !this.hasEnded;
   };
 
-  /** Notes why a script has failed. Returns its OUTCOME. */
+  /**
+   * Records in `failure` why the script failed, and returns the OUTCOME. Rethrows an exception that came from the
+   * server's own code.
+   */
   private fail(thrown: unknown): number {
     if (run.isInServer) throw thrown;
     if (this.shortage !== null) {
@@ -230,8 +241,8 @@ export class CompiledEngine implements ScriptEngine {
   }
 
   /**
-   * Converts a thrown value to a Lua error. A bug in the compiler or the library ends only the script: outside of the
-   * server's own code no data is half changed.
+   * Converts a thrown value to a Lua error. A bug in the Lua compiler or library is logged and terminates only the
+   * script, because code outside the server cannot leave data partially modified.
    */
   private errorOf(thrown: unknown): LuaError {
     try {
@@ -309,7 +320,8 @@ export class CompiledEngine implements ScriptEngine {
     } catch (thrown) {
       return this.fail(thrown);
     } finally {
-      // A call that has checked the clock or the heap may have allocated any amount.
+      // A call that has checked the clock or measured the heap may have allocated any amount, so charge it enough to
+      // trigger the next heap measurement.
       const isShort = this.lookedMs === NOT_LOOKED && !run.hasMeasured;
       this.heap.recordCall(BYTES_PER_MEASUREMENT - (isShort ? run.bytes : 0));
       this.end();

@@ -1,33 +1,35 @@
 /**
- * The interface between the server and a script engine. The engine can be replaced; the server knows nothing about Lua.
+ * The interface between the server and a script engine. The engine is replaceable; the server does not depend on Lua.
  * Each thread has one engine.
  *
- * Invariant 1: an engine keeps no data of the server. A script changes data only through `ScriptHost.call`.
+ * Invariant 1: an engine stores no server data. A script changes data only through `ScriptHost.call`.
  * Invariant 2: after `call` has returned false, the running script makes no further `call`, even if it catches the
- *              error.
+ * error.
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-/** A command of the server. Engines only hand it back. */
+/**
+ * An opaque handle to a server command. Engines obtain it from `ScriptHost.find` and pass it back to `ScriptHost.call`.
+ */
 export type KnownCommand = object;
 
-/** What a script can do in the server. */
+/** The server operations that are available to a script. */
 export interface ScriptHost {
   /**
-   * Runs a command of the script. The reply is written to `reply`, in protocol version `reply.resp`. The arguments are
-   * in the engine's memory and valid until this returns. Returns false if there is no reply and the script must end at
-   * once.
+   * Runs a command on behalf of the script and writes the reply to `reply`, in protocol version `reply.resp`. The
+   * arguments are in the engine's memory and are valid only until this method returns. Returns false if there is no
+   * reply and the script must terminate immediately.
    */
   call(args: Args, reply: ReplyWriter, command?: KnownCommand | null): boolean;
   /**
-   * Returns the command that the first argument names, for later calls with that name. Returns null if it is unknown or
-   * has subcommands.
+   * Looks up the command named by the first argument, so that the engine can cache it for later calls. Returns null if
+   * the command is unknown or has subcommands.
    */
   find(args: Args): KnownCommand | null;
   /**
-   * Lets the thread serve other clients. It is called about every millisecond while a script computes, and must not use
-   * the engine. Returns false if the script must end.
+   * Lets the thread serve other clients. Called about every millisecond while a script is computing; the implementation
+   * must not use the engine. Returns false if the script must be terminated.
    */
   runsOn(): boolean;
   /** Sets whether replicas get the next commands of the script (redis.set_repl). */
@@ -44,9 +46,9 @@ export const OUTCOME = {
   done: 0,
   /** The script failed, and `failure` says why. */
   failed: 1,
-  /** `ScriptHost.call` ended it. */
+  /** The script was terminated because `ScriptHost.call` returned false. */
   ended: 2,
-  /** `ScriptHost.runsOn` stopped it. */
+  /** The script was stopped because `ScriptHost.runsOn` returned false. */
   stopped: 3,
 } as const;
 
@@ -76,10 +78,7 @@ export interface LoadedLibrary {
   readonly functions: readonly LibraryFunction[];
   /** The heap memory that its code and its variables take. */
   readonly bytes: number;
-  /**
-   * Makes its functions callable. No other library may have this name, or a function with the same name as one of
-   * these.
-   */
+  /** Makes the library's functions callable. The library name and the function names must not already be in use. */
   install(name: string): void;
   discard(): void;
 }
@@ -89,7 +88,7 @@ export interface ScriptEngine {
   readonly failure: ScriptFailure;
   /** The error of the last run, if there was one. */
   readonly error: ScriptError;
-  /** The heap memory that compiled scripts may take together. Libraries may take as much again. */
+  /** The limit on the total heap memory of compiled scripts. Libraries have a separate limit of the same size. */
   readonly maxCodeBytes: number;
   /** True while a script runs or a library is being loaded. Nothing can be compiled or run meanwhile. */
   readonly isRunning: boolean;
@@ -98,11 +97,14 @@ export interface ScriptEngine {
   define(name: string, source: Buffer): number | string;
   forgetScript(name: string): void;
   /**
-   * Runs a script. KEYS are `keys` arguments from `first` on, ARGV all after them. Writes the reply to `reply`. Returns
-   * an OUTCOME.
+   * Runs a script, writes its reply to `reply`, and returns an OUTCOME. KEYS are the `keys` arguments starting at index
+   * `first`, and ARGV are all following arguments.
    */
   run(name: string, args: Args, first: number, keys: number, reply: ReplyWriter): number;
-  /** Compiles a library and runs its code for at most `timeoutMs`. Returns it, or why it is refused. */
+  /**
+   * Compiles a library and runs its top-level code for at most `timeoutMs`. Returns the loaded library, or an error
+   * message.
+   */
   loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string;
   forgetLibrary(name: string): void;
   /**
@@ -110,7 +112,7 @@ export interface ScriptEngine {
    * is nearly full.
    */
   retainsTooMuch(): boolean;
-  /** Frees the memory of forgotten libraries, after `retainsTooMuch`. */
+  /** Garbage-collects the libraries that were dropped after `retainsTooMuch` returned true. */
   collectLibraries(): void;
   /** Runs a function of a loaded library, as `run` does for a script. */
   callFunction(name: string, args: Args, first: number, keys: number, reply: ReplyWriter): number;

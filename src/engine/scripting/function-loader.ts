@@ -12,7 +12,9 @@ const BAD_NAME =
   'ERR Library names can only contain letters, numbers, or underscores(_) and must be at least one character long';
 const ONE_ARGUMENT =
   'ERR calling redis.register_function with a single argument is only applicable to Lua table (representing named arguments).';
-/** There are only five flags, but a library could repeat them. */
+/**
+ * The maximum length of a function's flag list. There are only five distinct flags, but a library could repeat them.
+ */
 const MAX_FLAGS = 32;
 
 /** A registered function with its code. */
@@ -20,7 +22,10 @@ export interface Registered extends LibraryFunction {
   readonly callback: LuaFunction;
 }
 
-/** Its `register` is the Lua function. That raises an error outside `load`, and for an invalid or repeated name. */
+/**
+ * Collects a library's functions. `register` is the Lua function redis.register_function; it raises an error if it is
+ * called outside `load`, or with an invalid or duplicate name.
+ */
 export class FunctionLoader {
   private found: Map<string, Registered> | null = null;
 
@@ -44,7 +49,8 @@ export class FunctionLoader {
     if (found.has(one.name)) fail('ERR Function already exists in the library');
     const { name, description } = one;
     allocate(name.length + (description?.length ?? 0));
-    // The texts are kept even while the library's code is not.
+    // Copy the strings so that they do not keep the library's source alive. They are retained even after the library's
+    // code has been evicted.
     found.set(name, { ...one, name: detachedText(name), description: description && detachedText(description) });
     return NO_RESULTS;
   };

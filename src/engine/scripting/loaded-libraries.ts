@@ -1,12 +1,12 @@
 /**
- * The function libraries as one thread knows them. A thread learns the functions of a library by running its code, and
- * each thread does so for itself.
+ * One thread's view of the function libraries. Each thread discovers a library's functions by running the library's
+ * code itself.
  *
- * Invariant 1: a library that cannot be loaded stays in the store. The failure is logged, FCALL names it, and the load
- *              is tried again.
- * Invariant 2: only a client's FUNCTION LOAD or RESTORE has Redis's timeout. What was accepted once must also load on a
- *              busy machine.
- * Invariant 3: no library is loaded while a script runs, because the engine runs one thing at a time.
+ * Invariant 1: a library that cannot be loaded stays in the store. The failure is logged and reported by FCALL, and the
+ * load is retried.
+ * Invariant 2: Redis's load timeout applies only to a client's FUNCTION LOAD or RESTORE. A library that was accepted
+ * once must also load on a busy machine.
+ * Invariant 3: no library is loaded while a script runs, because the engine is not reentrant.
  */
 import type { Args } from '../../resp/args.ts';
 import { type CachedCode, CodeCache } from './code-cache.ts';
@@ -15,14 +15,20 @@ import { lowerCaseName, RecentNames } from './recent-names.ts';
 import { libraryName, withoutHeader } from './script-header.ts';
 import type { ScriptStore } from './script-store.ts';
 
-/** The code of a new library has this long to register its functions, as in Redis. */
+/** The time limit for a new library's code to register its functions, as in Redis. */
 const CLIENT_TIMEOUT_MS = 500;
-/** This only ends code that would keep its worker for ever. */
+/**
+ * The time limit for loading an already accepted library. It only stops code that would otherwise block the worker
+ * forever.
+ */
 const STORED_TIMEOUT_MS = 30_000;
-/** A failed load is repeated after this time at the earliest, and takes at most a tenth of the thread's time. */
+/**
+ * A failed load is retried after MIN_RETRY_MS at the earliest, and after RETRY_FACTOR times its duration, so retries
+ * use at most a tenth of the thread's time.
+ */
 const MIN_RETRY_MS = 1000;
 const RETRY_FACTOR = 10;
-/** The heap that this thread needs to know a library or a function, besides their texts. */
+/** The estimated heap overhead of the metadata for one library or function, excluding its strings. */
 const ENTRY_BYTES = 400;
 const MAX_LOGGED_LENGTH = 500;
 const OUT_OF_CAPACITY = 'OOM there is no room for another library';
@@ -33,7 +39,7 @@ export interface KnownFunction extends LibraryFunction {
 }
 
 interface KnownLibrary {
-  /** The store's buffer. */
+  /** The library's source code; the same Buffer that the store holds. */
   code: Buffer;
   readonly functions: readonly LibraryFunction[];
 }
@@ -51,7 +57,7 @@ function listingBytes(functions: readonly LibraryFunction[]): number {
 }
 
 /**
- * A cache over the shared store, brought up to date by `sync`. Code that it has dropped is loaded again by `prepare`.
+ * A per-thread cache of the libraries in the shared store, updated by `sync`. Evicted code is reloaded by `prepare`.
  */
 export class LoadedLibraries {
   private readonly store: ScriptStore;
@@ -99,7 +105,7 @@ export class LoadedLibraries {
   /** Returns the function that argument `i` names, or undefined. */
   find(args: Args, i: number): KnownFunction | undefined {
     this.sync();
-    // Without this check, a name of any length would be copied to the heap.
+    // Check the length first, so that an arbitrarily long name is not copied to the heap.
     return args.length(i) > this.maxNameLength ? undefined : this.functions.get(this.names.of(args, i));
   }
 
@@ -116,7 +122,7 @@ export class LoadedLibraries {
     else this.loadStored(found.library, this.known.get(found.library)!.code);
     found = this.find(args, i);
     if (found === undefined) return this.notFound();
-    // A later load of the retry may have evicted it.
+    // The library may have been evicted again by another library that the retry loaded afterwards. If so, start over.
     return this.compiled.get(found.library) === undefined ? this.prepare(args, i) : found;
   }
 
@@ -137,9 +143,9 @@ export class LoadedLibraries {
   }
 
   /**
-   * Loads a library and stores it for all threads, under the latches of all shards. Returns its name, or the error;
-   * then nothing has changed. `maxBytes` is the limit for all libraries in the store, or null if a master has accepted
-   * this one already.
+   * Loads a library and stores it for all threads. The caller holds the latches of all shards. Returns the library's
+   * name, or an error message, in which case nothing has changed. `maxBytes` is the size limit for all libraries in the
+   * store, or null if a master has already accepted this library.
    */
   add(code: Buffer, mayReplace: boolean, maxBytes: number | null): { name: string } | string {
     const named = libraryName(code);
@@ -161,7 +167,7 @@ export class LoadedLibraries {
 
   private put(name: string, code: Buffer, { functions }: LoadedLibrary, maxBytes: number | null): string | null {
     if (maxBytes === null) return this.store.putLibrary(name, code) ? null : OUT_OF_CAPACITY;
-    // Each thread has a copy of all code, and a list of all functions.
+    // Apply the heap limits as well, because each thread keeps a copy of all library code and a list of all functions.
     const { maxCodeBytes } = this.engine();
     const replaced = this.known.has(name) ? listingBytes(this.functionsOf(name)) : 0;
     const fits = this.listedBytes - replaced + listingBytes(functions) <= maxCodeBytes / 2;
@@ -215,8 +221,8 @@ export class LoadedLibraries {
   }
 
   /**
-   * Restarts all libraries if their variables have filled the heap, because nobody can tell which library they belong
-   * to.
+   * Unloads all libraries if their variables have filled the heap, because the memory cannot be attributed to a single
+   * library. They are reloaded on demand.
    */
   limitVariables(): void {
     if (this.compiled.size === 0 || !this.engine().retainsTooMuch()) return;

@@ -16,7 +16,7 @@ import type { LuaFunction, LuaValue } from '../../lua/runtime/lua-values.ts';
 import { setStringMethods } from '../../lua/runtime/operators.ts';
 import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
 
-/** Globals that each script gets anew. */
+/** The globals that are replaced for each script invocation. */
 const PER_SCRIPT = ['KEYS', 'ARGV'] as const;
 const RESULTS = new Map([
   ...STANDARD_RESULTS,
@@ -48,9 +48,9 @@ function environment(fields: Readonly<Record<string, LuaValue>>): LuaTable {
 }
 
 /**
- * Returns the globals that scripts and functions see, as a `Library` for the compiler. `redis` is their table of that
- * name, which scripts for Valkey call `server`. `uptimeMs` is the clock of os.clock: scripts use that to time
- * themselves, and the CPU time of the process would count all threads.
+ * Builds the globals that scripts and functions see, as a `Library` for the compiler. `redis` becomes the global table
+ * `redis`, and also `server`, its name in Valkey. `uptimeMs` is the clock behind os.clock: scripts use os.clock to time
+ * themselves, and the process's CPU time would include all threads.
  */
 export function scriptLibrary(
   redis: LuaTable,

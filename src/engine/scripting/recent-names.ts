@@ -1,6 +1,6 @@
 /**
- * Caches the names of the scripts and functions that clients have called lately. Comparing bytes is faster than making
- * a string of them, and far faster than hashing the source that some clients send with every EVAL.
+ * Caches the names of recently called scripts and functions. Comparing bytes is faster than creating a string from
+ * them, and far faster than hashing the source that some clients send with every EVAL.
  */
 import { equalBytes, equalByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Args } from '../../resp/args.ts';
@@ -14,7 +14,7 @@ interface Entry {
   readonly name: string;
 }
 
-/** A small cache from the bytes of an argument to a name. An entry replaces the one that has the same index. */
+/** A small direct-mapped cache from the bytes of an argument to a name. */
 export class RecentNames {
   private readonly entries = new Array<Entry | null>(1 << INDEX_BITS).fill(null);
   private readonly views = new LastView();

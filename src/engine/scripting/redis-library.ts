@@ -21,26 +21,32 @@ const NO_COMMAND = 'ERR Invalid command passed to redis.acl_check_cmd()';
 const BAD_FLAGS = 'ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.';
 const MINUS = 45;
 const FIRST_BYTES = 16 * 1024;
-/** A larger buffer is replaced after the call. */
+/** An argument buffer larger than this is freed when the script finishes. */
 const KEPT_BYTES = 1024 * 1024;
-/** Scripts may spell a name in very many ways (GET, Get, gEt …): only the first ones are remembered. */
+/** The size limit of the command name cache, needed because scripts can spell a name in many ways (GET, Get, gEt …). */
 const MAX_NAMES = 1000;
-/** A command takes about as long as this many steps, and one more for each BYTES_PER_STEP of its reply. */
+/**
+ * The cost of a command in the Lua runtime's execution steps: COMMAND_STEPS, plus one for each BYTES_PER_STEP bytes of
+ * its reply.
+ */
 const COMMAND_STEPS = 50;
 const BYTES_PER_STEP = 16;
-/** Redis cuts the lines of its log at this length, too. */
+/** The length at which redis.log messages are truncated, as in Redis. */
 const MAX_LOG_LENGTH = 1023;
 /** The number of log levels: debug, verbose, notice and warning. */
 const LOG_LEVELS = 4;
 
-/** The field of an error table that tells that its error is in the statistics already. */
+/** The field that marks an error table whose error has already been counted in the error statistics. */
 export const IS_COUNTED = 'ignore_error_stats_update';
 
-/** Builds the table in two forms, for scripts and for loading libraries, and passes their commands to the host. */
+/**
+ * Implements the Lua table `redis` in two variants, one for running scripts and one for loading libraries, and forwards
+ * command calls to the host.
+ */
 export class RedisLibrary {
   /** The protocol version that redis.setresp has set. */
   resp: 2 | 3 = 2;
-  /** The line at which the server has ended the script. */
+  /** The source line at which the server terminated the script. */
   endLine = 0;
   /** The table that scripts and functions see. */
   readonly table: LuaTable;
@@ -65,8 +71,8 @@ export class RedisLibrary {
   // ---- commands
 
   /**
-   * Runs a command and returns its reply as a value; errors are tables. If `needsValue` is false, returns undefined
-   * unless it is an error.
+   * Runs a command and returns its reply as a Lua value; an error reply becomes an error table. If `needsValue` is
+   * false, only errors are converted, and any other reply yields undefined.
    */
   private run(values: readonly LuaValue[], needsValue: boolean): LuaValue {
     if (values.length === 0) return errorTable(NO_ARGUMENT);
@@ -85,7 +91,8 @@ export class RedisLibrary {
     }
     const isError = replies.buf[mark] === MINUS;
     const { buf, pos, isCut } = replies;
-    // The conversion can fail, so the writer is rewound first. The bytes stay until the next command.
+    // Rewind the writer before converting the reply, because the conversion can throw. The bytes remain valid until the
+    // next command.
     replies.rewind(mark);
     if (isCut && (needsValue || isError)) throw new LuaError('not enough memory');
     const value = needsValue || isError ? this.values.read(buf, mark) : undefined;
@@ -94,7 +101,7 @@ export class RedisLibrary {
     return value;
   }
 
-  /** Lets go of large buffers, at the end of a script. */
+  /** Frees large buffers. Called when a script finishes. */
   releaseBuffers(): void {
     if (this.buf.length > KEPT_BYTES) this.args.buf = this.buf = Buffer.allocUnsafeSlow(FIRST_BYTES);
     this.replies.rewind(0);
@@ -134,7 +141,7 @@ export class RedisLibrary {
   }
 
   private grow(used: number, bytes: number): void {
-    // The buffer is outside of the heap, but may be no larger than what the script could allocate.
+    // Charge the buffer to the script's memory limit, even though it is allocated outside the heap.
     allocate(bytes);
     const larger = newBuffer(bytes * 2);
     this.buf.copy(larger, 0, 0, used);
@@ -172,7 +179,7 @@ export class RedisLibrary {
     return this.host.allows(this.args) ?? fail(NO_COMMAND);
   };
 
-  // ---- the rest
+  // ---- other functions
 
   private scriptFunctions(): Record<string, LuaFunction> {
     return {
@@ -263,7 +270,10 @@ function errorTable(text: string): LuaTable {
   return new LuaTable().with('err', text);
 }
 
-/** Throws an error of the `redis` table: a table, as errors of commands are. */
+/**
+ * Throws a Lua error from a function of the `redis` table. The error value is a table with an `err` field, like the
+ * errors of commands.
+ */
 export function fail(text: string): never {
   throw new LuaError(errorTable(text));
 }

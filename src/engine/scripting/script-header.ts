@@ -3,18 +3,21 @@ import { Args } from '../../resp/args.ts';
 import { splitInline } from '../../resp/inline-request.ts';
 
 export const SCRIPT_FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
-/** Scripts of @upstash/ratelimit have it: only the keys of the script need to be locked. Here that is always so. */
+/**
+ * A flag used by the scripts of @upstash/ratelimit, meaning that only the script's keys need to be locked. Skein always
+ * behaves this way, so it accepts and ignores the flag.
+ */
 const UPSTASH_FLAG = 'allow-key-locking';
 
 export interface ScriptHeader {
-  /** False for an old script without such a line. */
+  /** False for a script without a shebang line. */
   readonly exists: boolean;
   readonly flags: readonly string[];
 }
 
 const NO_HEADER: ScriptHeader = { exists: false, flags: [] };
 
-/** The words of a longer first line could fill the heap. */
+/** The maximum length of the shebang line. Splitting a longer line into words could exhaust the heap. */
 const MAX_HEADER_BYTES = 64 * 1024;
 
 function hasFirstLine(source: Buffer): boolean {
@@ -27,7 +30,8 @@ function firstLine(source: Buffer): string {
 }
 
 /**
- * Returns the words of the first line, which are quoted as in inline commands. Returns none if a quote is not closed.
+ * Splits the first line into words, with the quoting rules of inline commands. Returns an empty array if a quote is not
+ * closed.
  */
 function wordsOf(source: Buffer): string[] {
   const line = Buffer.from(firstLine(source), 'latin1');
@@ -54,7 +58,9 @@ export function scriptHeader(source: Buffer): ScriptHeader | string {
   return { exists: true, flags: [...flags] };
 }
 
-/** Returns the source for the compiler: without the header, but with its line end, so that line numbers stay right. */
+/**
+ * Returns the source without its shebang line, for the compiler. The newline is kept so that line numbers stay correct.
+ */
 export function withoutHeader(source: Buffer): Buffer {
   if (source[0] !== 35 || source[1] !== 33) return source;
   const end = source.indexOf(10);

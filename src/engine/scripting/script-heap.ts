@@ -1,20 +1,25 @@
-/** The share of a thread's JavaScript heap that scripts may use, and the collection of their garbage. */
+/** Limits the share of a thread's JavaScript heap that scripts may use, and triggers garbage collection for them. */
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { collectGarbage, collector } from '../../env/compiler.ts';
 import { compiled } from '../../lua/compiler/compile.ts';
 import { BYTES_PER_MEASUREMENT, heapBytes, run } from '../../lua/runtime/limits.ts';
 
-/** What functions keep between their calls may fill this part of the scripts' share. */
+/** The fraction of the scripts' heap limit that library functions may retain between calls. */
 const RETAINED_SHARE = 0.75;
-/** A call can allocate about this much that nothing counts, such as closures, before it first checks the clock. */
+/**
+ * An estimate of the untracked allocations, such as closures, that a call can make before it first checks the clock.
+ */
 const UNCOUNTED_BYTES_PER_CALL = 256 * 1024;
-/** Less code in V8's cache is not worth a thorough collection. */
+/** The minimum amount of newly compiled code that justifies a garbage collection that also clears V8's code cache. */
 const MIN_CACHED_CODE_LENGTH = 1024 * 1024;
 
-/** `compiled.codeLength` at the last thorough collection. */
+/** The value of `compiled.codeLength` at the last garbage collection that cleared V8's code cache. */
 let collectedCodeLength = 0;
 
-/** Tries the cheap kinds of collection first. Only the last one empties V8's cache of compiled code. */
+/**
+ * Runs increasingly expensive garbage collections until `isEnough` returns true. Only the last kind clears V8's cache
+ * of compiled code.
+ */
 function collectUntil(isEnough: () => boolean): void {
   collector()({ type: 'minor' });
   if (isEnough()) return;
@@ -24,7 +29,10 @@ function collectUntil(isEnough: () => boolean): void {
   collectGarbage();
 }
 
-/** The constructor sets the heap limit of the thread's Lua runtime, so a thread needs only one object. */
+/**
+ * Tracks the heap usage of a thread's scripts. The constructor sets the heap limit of the thread's Lua runtime, so a
+ * thread needs only one instance.
+ */
 export class ScriptHeap {
   /** A script gets "not enough memory" when the heap would exceed this. */
   readonly maxBytes = Math.floor(HEAP_SHARE.scripts);
@@ -39,16 +47,16 @@ export class ScriptHeap {
   }
 
   /**
-   * Notes a call that may have left `bytes` in the variables of its library. Short calls never measure the heap
-   * themselves.
+   * Records a function call that may have retained up to `bytes` in its library's variables. This is needed because
+   * short calls never measure the heap themselves.
    */
   recordCall(bytes: number): void {
     this.unmeasuredBytes += bytes + UNCOUNTED_BYTES_PER_CALL;
   }
 
   /**
-   * Returns true if the calls so far keep too much memory. Measures it only if they may have allocated enough for that.
-   * It must not be called while a script runs.
+   * Returns true if library functions retain too much memory. The heap is measured only if the calls since the last
+   * measurement could have allocated enough to matter. Must not be called while a script runs.
    */
   isOverRetained(): boolean {
     if (this.unmeasuredBytes < BYTES_PER_MEASUREMENT) return false;
@@ -64,8 +72,8 @@ export class ScriptHeap {
   }
 
   /**
-   * Collects V8's cached code if it fills the heap. Call this before compiling: V8 keeps the code of dropped scripts in
-   * its cache until the heap is nearly full, and short scripts never measure the heap.
+   * Triggers garbage collection if V8's code cache may be filling the heap. Call this before compiling: V8 caches the
+   * code of dropped scripts until the heap is nearly full, and short scripts never measure the heap.
    */
   limitCachedCode(): void {
     if (compiled.codeLength - this.checkedCodeLength < MIN_CACHED_CODE_LENGTH * 4) return;

@@ -1,4 +1,4 @@
-/** Writes what a script returns as the reply of its client, as Redis converts it. */
+/** Converts a script's return value to the client's reply, following Redis's conversion rules. */
 
 import { allocate, run, spend, stopLooking } from '../../lua/runtime/limits.ts';
 import { LuaError } from '../../lua/runtime/lua-errors.ts';
@@ -7,26 +7,29 @@ import { untilNul } from '../../lua/runtime/number-texts.ts';
 import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-/** Redis has a similar limit, because of its stack. */
+/** The maximum nesting depth of a result. Redis has a similar limit because of its Lua stack size. */
 const MAX_DEPTH = 1000;
 const MAX_INTEGER = 2 ** 63;
-/** The longest string of V8 fits, with a margin. */
+/** The maximum size of a script's reply. It is large enough for V8's longest string, with a margin. */
 const MAX_RESULT_BYTES = 768 * 1024 * 1024;
-/** A header, or a value that is no string, takes about this much. */
+/** The estimated reply size of a RESP header or of a non-string value. */
 const VALUE_BYTES = 8;
 const VALUE_STEPS = 4;
 const TOO_DEEP = -1;
 
 /**
- * Writes a script's result. `scriptResp` is the version of redis.setresp. In version 2, true is 1 and false is null.
+ * Writes a script's result to the reply. `scriptResp` is the protocol version set by redis.setresp. In version 2, true
+ * becomes 1 and false becomes null.
  *
- * A table can occur in a result many times, so the reply can be far larger than the script's memory. It is therefore
- * sized first, which counts steps. Throws "not enough memory" if it is too large.
+ * The same table can occur many times in a result, so the reply can be far larger than the script's memory. The size is
+ * therefore computed first, and that work is charged to the script. Throws "not enough memory" if the reply is too
+ * large.
  */
 export function writeResult(value: LuaValue, reply: ReplyWriter, scriptResp: 2 | 3): void {
   if (value instanceof LuaTable) {
     if (addSize(value, 0, 0) === TOO_DEEP) return reply.error('ERR reached lua stack limit');
-    // A check of the clock serves other clients, which must not happen in the middle of a reply.
+    // Disable the periodic clock checks, because they serve other clients, which must not happen while a reply is
+    // partially written.
     stopLooking();
   }
   write(value, reply, scriptResp);
@@ -65,14 +68,14 @@ function write(value: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
   else if (typeof value === 'number') writeInteger(value, reply);
   else if (typeof value === 'boolean') writeBoolean(value, reply, resp);
   else if (value instanceof LuaTable) writeTable(value, reply, resp);
-  // This is nil, or a value that has no type in RESP.
+  // The value is nil, or has no RESP equivalent.
   else reply.null();
 }
 
 function writeInteger(value: number, reply: ReplyWriter): void {
   const whole = Math.trunc(value);
   if (Number.isSafeInteger(whole)) reply.integer(whole + 0);
-  // As in a C conversion, what does not fit becomes the smallest integer.
+  // A number that does not fit into 64 bits becomes the minimum integer, like the C cast in Redis.
   else reply.bigInteger(BigInt(whole >= -MAX_INTEGER && whole < MAX_INTEGER ? whole : -MAX_INTEGER));
 }
 
@@ -82,11 +85,14 @@ function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
   else reply.null();
 }
 
-/** Writes a table. Some fields give it another type than array; they are checked in the same order as in Redis. */
+/**
+ * Writes a table. It becomes an array unless it has one of the special fields (err, ok, double, map, …), which are
+ * checked in the same order as in Redis.
+ */
 function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
   if (table.hash === null) return writeArray(table, reply, resp);
   const error = table.field('err');
-  // Redis copies statuses and errors as C strings.
+  // Truncate errors and statuses at the first NUL byte, because Redis copies them as C strings.
   if (typeof error === 'string') return reply.error(untilNul(error));
   const status = table.field('ok');
   if (typeof status === 'string') return reply.simple(untilNul(status).replace(/[\r\n]/g, ' '));
@@ -126,7 +132,7 @@ function writeEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter, resp:
 }
 
 function writeValues(values: readonly LuaValue[], count: number, reply: ReplyWriter, resp: 2 | 3): void {
-  // A client beyond its output limit is disconnected, so writing stops there.
+  // Stop writing at the client's output limit, because the client will be disconnected anyway.
   for (let i = 0; i < count && reply.pos <= reply.max; i++) write(values[i], reply, resp);
 }
 

@@ -13,7 +13,10 @@ import { NOT_STORED, type ScriptHandle } from './script-sources.ts';
 import type { ScriptStore } from './script-store.ts';
 
 const OUT_OF_CAPACITY = 'OOM there is no room for another script';
-/** Eviction of keys frees no script, so scripts must not be able to take the place of all keys. */
+/**
+ * The fraction of `maxmemory` that each kind of stored script may use. Key eviction never frees scripts, so scripts
+ * must not be able to displace all keys.
+ */
 const MAXMEMORY_SHARE = 0.1;
 const MIN_BUDGET_BYTES = 8 * 1024 * 1024;
 
@@ -24,11 +27,11 @@ interface CompiledScript extends CachedCode {
 
 /** How `ScriptRuntime.add` stores a script. */
 export interface AddOptions {
-  /** True if it stays until SCRIPT FLUSH. */
+  /** True for SCRIPT LOAD: the script is never evicted and stays until SCRIPT FLUSH. */
   readonly isLoaded: boolean;
   /** True if a master or a data file has accepted it already, so `budgetBytes` does not apply. */
   readonly isAccepted: boolean;
-  /** Gets the number of scripts of EVAL that were evicted. */
+  /** Called with the number of EVAL scripts that were evicted. */
   readonly onEvicted: (count: number) => void;
 }
 
@@ -49,7 +52,7 @@ export class ScriptRuntime {
     this.libraries = new LoadedLibraries(store, () => this.engine, warn);
   }
 
-  /** The engine. It is made at the first use, because it calls objects that are created later than this one. */
+  /** The script engine. It is created lazily, because it depends on objects that are constructed after this runtime. */
   get engine(): ScriptEngine {
     return (this.made ??= this.makeEngine());
   }
@@ -59,9 +62,7 @@ export class ScriptRuntime {
     this.made ??= this.makeEngine();
   }
 
-  /**
-   * The bytes that each of three kinds may take in the store: scripts of EVAL, scripts of SCRIPT LOAD, and libraries.
-   */
+  /** The size limit in the store for each of three categories: EVAL scripts, SCRIPT LOAD scripts, and libraries. */
   get budgetBytes(): number {
     const { maxMemory } = this;
     return maxMemory === 0 ? Number.POSITIVE_INFINITY : Math.max(maxMemory * MAXMEMORY_SHARE, MIN_BUDGET_BYTES);
@@ -73,8 +74,8 @@ export class ScriptRuntime {
   }
 
   /**
-   * Frees the code of scripts that are no longer stored, and what libraries keep beyond their limit. No script may be
-   * running.
+   * Frees the compiled code of scripts that are no longer stored, and unloads the libraries if their variables exceed
+   * their limit. Must not be called while a script runs.
    */
   freeMemory(): void {
     this.libraries.limitVariables();
@@ -121,8 +122,8 @@ export class ScriptRuntime {
   }
 
   /**
-   * Makes a script ready to run and stores it for all threads. Returns its header, or an error text. A script of EVAL
-   * for which there is no space can run nevertheless, and counts as evicted.
+   * Compiles a script and stores it for all threads. Returns its header, or an error message. An EVAL script that does
+   * not fit into the store can still run, and is counted as evicted.
    */
   add(sha: string, source: Buffer, { isLoaded, isAccepted, onEvicted }: AddOptions): ScriptHeader | string {
     const script = this.compile(sha, source);
@@ -148,8 +149,9 @@ export class ScriptRuntime {
   }
 
   /**
-   * Stores a library from a data file or a master without running it. One whose first line is wrong gets its SHA1 as a
-   * name, so that it is saved again and reported like any library that cannot be loaded. Throws if the store is full.
+   * Stores a library from a data file or a master without running it. A library with an invalid shebang line is stored
+   * under its SHA1, so that it is saved again and reported like any other library that cannot be loaded. Throws if the
+   * store is full.
    */
   storeLibrary(code: Buffer): void {
     const named = libraryName(code);
@@ -157,7 +159,7 @@ export class ScriptRuntime {
     if (!this.store.putLibrary(name, code)) throw new Error(`There is no room for the function library '${name}'`);
   }
 
-  /** Stores one of ScriptStore.globalPayloads. Throws if the store is full. */
+  /** Stores a library or definition in the format of ScriptStore.globalPayloads. Throws if the store is full. */
   storeGlobal(payload: Buffer): void {
     const definition = definitionOf(payload.toString('latin1'));
     if (definition === null) this.storeLibrary(payload);

@@ -8,8 +8,8 @@ export function scriptSha(source: Uint8Array): string {
 }
 
 /**
- * Returns argument `i` in lower case, or '' if it does not have the length of a SHA1. So no long argument is copied to
- * the heap.
+ * Returns argument `i` in lower case, or '' if its length is not that of a SHA1 digest. The length check avoids copying
+ * a long argument to the heap.
  */
 export function shaOfArgument(args: Args, i: number): string {
   return args.length(i) === 40 ? args.text(i).toLowerCase() : '';

@@ -17,14 +17,14 @@ import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
 const MAX_EVAL_SCRIPTS = 500;
 
 const LOCK = 0;
-/** It also serves as the clock for the last use of scripts. */
+/** Index of the most recently assigned serial number, which also serves as the logical clock for LRU eviction. */
 const LAST_SERIAL = 1;
 const COUNT = 2;
 const EVAL_COUNT = 3;
 const LIVE_BYTES = 4;
 const EVAL_BYTES = 5;
 const END = 6;
-/** Slots count from 1, and 0 stands for none. */
+/** Index of the highest slot number allocated so far. Slots are numbered from 1; 0 means no slot. */
 const LAST_SLOT = 7;
 const FREE_SLOT = 8;
 const EVAL_SLOTS = 16;
@@ -45,7 +45,7 @@ const SLOT_WORDS = SHA + SHA_WORDS;
 const HEAD_BYTES = 8;
 /** There is one slot for this many bytes of capacity. */
 const BYTES_PER_SLOT = 512;
-/** Fewer bytes of removed scripts are not worth moving the others. */
+/** Compaction is not worthwhile for fewer bytes of removed scripts than this. */
 const MIN_DEAD_BYTES = 1024 * 1024;
 
 /** Identifies a stored script for as long as it is stored. */
@@ -57,9 +57,9 @@ export interface ScriptHandle {
 export const NOT_STORED: ScriptHandle = { slot: 0, serial: -1 };
 
 export interface AddedScript {
-  /** It is NOT_STORED if there is no space for the script. */
+  /** The stored script's handle, or NOT_STORED if there is no space for the script. */
   readonly handle: ScriptHandle;
-  /** The number of scripts of EVAL that were removed to free space. */
+  /** The number of EVAL scripts that were evicted to free space. */
   readonly evicted: number;
 }
 
@@ -121,12 +121,12 @@ export class ScriptSources {
     return Atomics.load(this.slots, slot * SLOT_WORDS + SERIAL) === serial;
   }
 
-  /** Notes a use of a script, which delays its eviction. Returns false if it is no longer stored. */
+  /** Marks a script as recently used, which delays its eviction. Returns false if the script is no longer stored. */
   touch(handle: ScriptHandle): boolean {
     if (!this.isStored(handle)) return false;
     const at = handle.slot * SLOT_WORDS + LAST_USE;
-    // The clock moves only when a script is added, so threads that run the same script do not write to its slot each
-    // time.
+    // The LRU clock advances only when a script is added, so threads that repeatedly run the same script rarely write
+    // to its slot.
     const now = (this.words[LAST_SERIAL] * 2 + 1) | 0;
     if (this.slots[at] !== now) this.slots[at] = now;
     return true;
@@ -147,8 +147,9 @@ export class ScriptSources {
   }
 
   /**
-   * Stores a script, unless it is there. If `isLoaded` is set, it is never evicted. `maxBytes` limits all scripts of
-   * its kind together: a script of EVAL evicts others to fit, and a loaded one is rejected.
+   * Stores a script if it is not already stored. If `isLoaded` is true (SCRIPT LOAD), the script is never evicted.
+   * `maxBytes` limits the total size of all scripts of the same kind: an EVAL script evicts other EVAL scripts to fit,
+   * whereas a loaded script is rejected.
    */
   add(sha: string, source: Buffer, isLoaded: boolean, maxBytes: number): AddedScript {
     const key = wordsOfSha(sha)!;
@@ -196,7 +197,10 @@ export class ScriptSources {
     return slot;
   }
 
-  /** Makes room for another script, at least if the sources are moved together. Returns false if there is none. */
+  /**
+   * Commits enough memory for one more script of `bytes` bytes, assuming that the sources are compacted. Returns false
+   * if that fails.
+   */
   private fits(bytes: number): boolean {
     const { words } = this;
     return (
@@ -239,13 +243,13 @@ export class ScriptSources {
     slots[slot * SLOT_WORDS + IS_LOADED] = 1;
   }
 
-  /** Removes the least recently used script of EVAL. */
+  /** Evicts the least recently used EVAL script. */
   private evict(): void {
     const { words, slots } = this;
     let slot = words[EVAL_SLOTS];
     for (let i = 1; i < words[EVAL_COUNT]; i++) {
       const other = words[EVAL_SLOTS + i];
-      // The clock wraps around, so only differences have a meaning.
+      // Compare by signed difference, because the LRU clock wraps around.
       if (((slots[other * SLOT_WORDS + LAST_USE] - slots[slot * SLOT_WORDS + LAST_USE]) | 0) < 0) slot = other;
     }
     this.leaveEvalScripts(slot);
@@ -272,7 +276,7 @@ export class ScriptSources {
     slots[before * SLOT_WORDS + NEXT] = next;
   }
 
-  /** Moves the sources together, so that the pages of removed ones are used again. */
+  /** Compacts the sources, so that the space of removed scripts can be reused. */
   private compact(): void {
     const { words, slots, sources } = this;
     let end = 0;

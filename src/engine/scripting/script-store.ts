@@ -1,6 +1,6 @@
 /**
- * Shared by all threads (rule "no handler waits for a thread"): the sources of scripts by SHA1, function libraries,
- * definitions, and which thread runs which script.
+ * Scripting state shared by all threads (rule "no handler waits for a thread"): script sources by SHA1, function
+ * libraries, definitions, and the script that each thread is running.
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
  *                     | bytes of definitions | – … |
@@ -11,8 +11,8 @@
  *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see
  *             native-free-shm/sync/shared-record-log.ts
  *
- * Invariant 1: when a client gets the reply to FUNCTION LOAD, all threads know the library: they call `sync` before
- *              they report that a function does not exist.
+ * Invariant 1: a library is available in all threads by the time the client receives the reply to FUNCTION LOAD,
+ * because a thread calls `sync` before it reports that a function does not exist.
  */
 
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
@@ -37,7 +37,10 @@ const RUNNING = 64;
 const RUNNING_WORDS = 16;
 const CONTROL_WORDS = RUNNING + MAX_THREADS * RUNNING_WORDS;
 const KIND = 0;
-/** 0, WROTE or KILLED. The first write and SCRIPT KILL race for this word, so no script is killed after a write. */
+/**
+ * Index of a thread's script state: 0, WROTE or KILLED. The script's first write and SCRIPT KILL both compare-and-swap
+ * this word, so a script is never killed after it has written.
+ */
 const FATE = 1;
 const TEXT_VERSION = 2;
 const WROTE = 1;
@@ -49,17 +52,17 @@ const BEGAN_MS = 6;
 export const TEXT_BYTES = 4096;
 const TEXTS = CONTROL_WORDS * 4;
 
-/** Fewer bytes of replaced and deleted libraries are not worth a new generation of the log. */
+/** Compacting the log is not worthwhile for fewer bytes of replaced and deleted libraries than this. */
 const MIN_DEAD_BYTES = 1024 * 1024;
 
 /**
- * The first page of the log stays when all libraries are deleted. So a tiny maxmemory is exceeded also without keys, as
- * in Redis.
+ * The size of the log's first page, which is still counted after all libraries are deleted. A tiny maxmemory is
+ * therefore exceeded even without keys, as in Redis.
  */
 const LOG_BASE_BYTES = 4096;
 
 const RECORD = { library: 1, noLibrary: 2, noLibraries: 3, definition: 4, noDefinition: 5 } as const;
-/** Kinds of what a thread runs. */
+/** What a thread is currently running: nothing, a script (EVAL) or a function (FCALL). */
 export const RUNS = { nothing: 0, script: 1, function: 2 } as const;
 
 export interface ScriptStoreMemory {
@@ -69,8 +72,8 @@ export interface ScriptStoreMemory {
 }
 
 /**
- * Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries, and as much again is for
- * the sources of scripts.
+ * Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries. Script sources get a
+ * separate area of the same size.
  */
 export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptStoreMemory {
   return {
@@ -103,13 +106,16 @@ export class ScriptStore {
   /** Incremented with each added or removed library. */
   libraryChanges = 0;
   /**
-   * Definitions by name, as of the last `sync`. An object stays the same as long as its definition does, except when
-   * the log is rewritten.
+   * Definitions by name, as of the last `sync`. A Definition object keeps its identity while the definition is
+   * unchanged, except when the log is rewritten.
    */
   readonly definitions = new Map<string, Definition>();
   /** Incremented with each change of `definitions`. */
   definitionChanges = 0;
-  /** What this thread has replaced since `beginUndoable`: the first definition of each name, or null for none. */
+  /**
+   * The undo log since `beginUndoable`: the original definition of each name that this thread changed, or null if there
+   * was none.
+   */
   private readonly replaced = new Map<string, Definition | null>();
   private isUndoable = false;
   private readonly words: Int32Array;
@@ -160,8 +166,8 @@ export class ScriptStore {
   }
 
   /**
-   * Appends a record that sets or deletes libraries. Returns false, and changes nothing, if they would need more than
-   * `maxBytes`.
+   * Appends a record that stores or deletes libraries. Returns false and changes nothing if all libraries together
+   * would exceed `maxBytes`.
    */
   private change(record: LogRecord, maxBytes: number): boolean {
     const { kind, name, body } = record;
@@ -181,8 +187,9 @@ export class ScriptStore {
   }
 
   /**
-   * Makes room for `bytes` beside all that is stored: the log holds the old record and the new one for a moment. As
-   * each entry also counts the record that deletes it, a deletion needs no more memory.
+   * Commits log memory for `bytes` in addition to everything already stored, because the log briefly contains both the
+   * old and the new record. Returns false if that fails. Each entry's size includes its deletion record, so a deletion
+   * never needs more memory.
    */
   private hasRoomFor(bytes: number): boolean {
     return this.log.memory.reach(this.libraryBytes + this.definitionBytes + bytes);
@@ -208,13 +215,15 @@ export class ScriptStore {
     this.change({ kind: RECORD.noLibraries, name: '', body: null }, 0);
   }
 
-  /** Returns the code of each library, as RDB files have it (opcode FUNCTION2). */
+  /** Returns the code of each library, as stored in RDB files (opcode FUNCTION2). */
   libraryPayloads(): Buffer[] {
     this.sync();
     return [...this.libraries.values()];
   }
 
-  /** Returns all that is data but no key: the code of each library, and the text of each definition. */
+  /**
+   * Returns all persistent data that is not stored in keys: the code of each library and the text of each definition.
+   */
   globalPayloads(): Buffer[] {
     return [...this.libraryPayloads(), ...[...this.definitions.values()].map(bodyOf)];
   }
@@ -246,7 +255,10 @@ export class ScriptStore {
     for (const name of [...this.definitions.keys()]) this.putDefinition(name, null);
   }
 
-  /** Marks the point to which `undoDefinitions` goes back. That or `keepDefinitions` must follow. */
+  /**
+   * Starts recording changes to definitions so that they can be rolled back. The caller must later call either
+   * `undoDefinitions` or `keepDefinitions`.
+   */
   beginUndoable(): void {
     this.isUndoable = true;
   }
@@ -262,12 +274,12 @@ export class ScriptStore {
     this.keepDefinitions();
   }
 
-  /** What the parsed definitions may take of the heap of each thread. */
+  /** The limit on the heap memory that the parsed definitions may use in each thread. */
   get maxDefinitionHeapBytes(): number {
     return HEAP_SHARE.definitions;
   }
 
-  /** It is 0 if there is no definition. It needs no `sync`. */
+  /** The total size of the stored definitions, or 0 if there are none. It is accurate without calling `sync`. */
   get definitionBytes(): number {
     return this.words[DEFINITION_BYTES];
   }
@@ -324,7 +336,7 @@ export class ScriptStore {
     return this.words[this.threadIndex(thread) + NUMBER];
   }
 
-  /** Stores name and command of this thread's slow script, for FUNCTION STATS. Cuts off long commands. */
+  /** Publishes the name and command of this thread's slow script, for FUNCTION STATS. Long commands are truncated. */
   describe(thread: number, name: string, command: readonly string[]): void {
     const offset = (thread % MAX_THREADS) * TEXT_BYTES;
     const told = [name.slice(0, TEXT_BYTES / 16)];
@@ -347,8 +359,8 @@ export class ScriptStore {
   }
 
   /**
-   * Returns the description of a thread's script: its name, then the words of the command. Returns null if there is
-   * none yet.
+   * Returns the description of a thread's slow script: its name, followed by the command's arguments. Returns null if
+   * no description has been published.
    */
   description(thread: number): string[] | null {
     const at = this.threadIndex(thread);
@@ -356,7 +368,8 @@ export class ScriptStore {
     const length = this.words[at + TEXT_LENGTH];
     const offset = (thread % MAX_THREADS) * TEXT_BYTES;
     const text = this.texts.toString('latin1', offset, offset + length);
-    // The script may have ended while its text was read, and another one may have started.
+    // Validate the version, because the script may have finished, and another may have started, while the description
+    // was being read.
     if (length === 0 || !isUnchanged(this.words, at + TEXT_VERSION, version)) return null;
     return this.runsOn(thread) ? (JSON.parse(text) as string[]) : null;
   }
@@ -370,7 +383,9 @@ export class ScriptStore {
     return this.words[this.threadIndex(thread) + FATE] === KILLED;
   }
 
-  /** Marks a thread's script as killed. Returns false if it has written, in which case it runs on. */
+  /**
+   * Marks a thread's script as killed. Returns false if the script has already written, in which case it keeps running.
+   */
   kill(thread: number): boolean {
     return Atomics.compareExchange(this.words, this.threadIndex(thread) + FATE, 0, KILLED) !== WROTE;
   }

@@ -1,6 +1,6 @@
-/** What is written to the record of a client, and read from it (client-records.ts). */
+/** The types of the data written to and read from a client's record (client-records.ts). */
 
-/** The texts that a client can set. They are in latin1, and are cut to their size in the record. */
+/** The strings that a client can set. They are latin1, and are truncated to the size of their field in the record. */
 export interface ClientTexts {
   name?: string;
   libName?: string;
@@ -37,7 +37,9 @@ export interface ClientInfo {
   channels: number;
   patterns: number;
   shardChannels: number;
-  /** The id of the client that gets its invalidations, 0 for itself, or -1 for none. */
+  /**
+   * The id of the client that receives this client's invalidations: 0 for the client itself, or -1 if tracking is off.
+   */
   redirect: number;
   /** The number of commands since MULTI, or -1 outside of MULTI. */
   queued: number;
@@ -50,13 +52,13 @@ export interface ClientInfo {
   argumentBytes: number;
   outputBytes: number;
   totalBytes: number;
-  /** What the connection has done since it began. Commands of transactions and scripts count, too. */
+  /** Totals since the connection was opened. `commands` includes the commands inside transactions and scripts. */
   readBytes: number;
   sentBytes: number;
   commands: number;
 }
 
-/** The numbers of INFO clients. */
+/** The values reported by INFO clients. */
 export interface ClientSummary {
   /** The value of connected_clients. */
   connected: number;
@@ -73,7 +75,7 @@ export interface ClientBuffers {
   queryBytes: number;
   /** The part of the input buffer that is allocated but unused. */
   queryFreeBytes: number;
-  /** Arguments of a waiting command. */
+  /** The size of the arguments of a parked command. */
   argumentBytes: number;
   /** Replies that the kernel has not accepted yet, including those that wait for the journal. */
   outputBytes: number;

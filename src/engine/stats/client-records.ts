@@ -7,7 +7,7 @@
  *   records  one pool for all workers: a connection that moves to another worker keeps its record
  *   record   1088 bytes:
  *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that
- *              count for maxmemory, 1: not logged in
+ *              count for maxmemory, 1: not authenticated
  *     64..151  Float64: id, created ms, last used ms, bytes read, bytes sent, commands; bytes of: query, output, all
  *              memory, arguments, free query buffer
  *     152..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
@@ -17,17 +17,19 @@
  *     1080..   Int32: worker and PINNED, next free record + 1
  *
  * The connection's worker writes the record. All threads read it.
- * Invariant 1: state, id and texts change only while the sequence is odd. Readers repeat if it was odd or has changed.
- * Invariant 2: the kill word contains the client's id, so it cannot close the next connection with this record. It is
- *              stored before the worker's word in `head`, which the worker clears before it checks all records: no
- *              request is missed. A worker checks the kill word of a connection that has moved to it after `takeOver`.
- * Invariant 3: WATCH puts a new even ticket into the watch word. A thread that changes a watched key makes it odd,
- *              under the latch of the key's shard and by compare-exchange (src/storage/shard/interest-table.ts).
- * Invariant 4: a blocked client has an even ticket in its claim word. What ends the wait (an element, a timeout, CLIENT
- *              UNBLOCK, the end of the connection) first makes it odd by compare-exchange. So only one of them wins
- *              (rule "serve before release").
- * Invariant 5: a record never uses a ticket twice, not even for different connections.
- * Invariant 6: the other numbers are single stores and may be from different moments.
+ * Invariant 1: the state, id and strings are protected by a seqlock: they change only while the sequence is odd, and
+ * readers retry if it was odd or has changed.
+ * Invariant 2: the kill word contains the client's id, so it cannot close a later connection that reuses the record. It
+ * is stored before the worker's flag in `head`, and the worker clears that flag before it checks all records, so no
+ * request is missed. When a connection moves, its new worker checks the kill word after `takeOver`.
+ * Invariant 3: WATCH stores a new even ticket in the watch word. A thread that changes a watched key makes the ticket
+ * odd by compare-and-swap, under the latch of the key's shard (src/storage/shard/interest-table.ts).
+ * Invariant 4: a blocked client has an even ticket in its claim word. Any event that ends the wait (a new element, a
+ * timeout, CLIENT UNBLOCK, a disconnect) first makes the ticket odd by compare-and-swap, so only one event wins
+ * (rule "serve before release").
+ * Invariant 5: a record never reuses a ticket, not even for a different connection.
+ * Invariant 6: the other numbers are written with single stores, so a reader may see values from different points in
+ * time.
  */
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { beginChange, endChange, fenceAfterWrite, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
@@ -101,18 +103,24 @@ const POOL = { lock: 2, open: 3, used: 4, firstFree: 5, evictionLock: 6 } as con
 const POOL_WORDS = 8;
 /** Estimated memory of a subscription, a watched key or a tracked prefix. */
 const LISTED_BYTES = 128;
-/** Smaller buffers do not count: a running command has its arguments and its reply there. */
+/**
+ * Buffers smaller than this are not counted as client memory, because every running command needs some space for its
+ * arguments and reply.
+ */
 const MIN_BUFFER_BYTES = 16 * 1024;
 /**
- * At most this much of one connection counts for maxmemory, so a single client cannot evict the keys. Its own limits
- * bound the rest.
+ * The maximum amount of one connection's memory that counts towards maxmemory, so that a single client cannot cause all
+ * keys to be evicted. The client's own buffer limits bound the rest.
  */
 const MAX_COUNTED_BYTES = 512 * 1024;
 
-/** A write takes a microsecond. After this number of attempts the writer is dead. */
+/**
+ * The retry limit for seqlock reads. A write takes about a microsecond, so after this many attempts the writer is
+ * assumed to have died.
+ */
 const READ_ATTEMPTS = 100_000;
 
-/** CLIENT LIST shows them as letters. */
+/** The bits of a record's flags word. CLIENT LIST shows them as letters. */
 export const CLIENT_FLAG = {
   unixSocket: 1 << 0,
   closing: 1 << 1,
@@ -131,7 +139,10 @@ export const CLIENT_FLAG = {
   master: 1 << 12,
   /** The client has sent READONLY in cluster mode. */
   readsReplica: 1 << 13,
-  /** The client has a ticket in its claim word. ClientInfo shows it as `waiting` until some thread has claimed that. */
+  /**
+   * The client has blocked and has a ticket in its claim word. ClientInfo reports this as `waiting` until a thread
+   * claims the ticket.
+   */
   blocked: 1 << 14,
 } as const;
 
@@ -155,13 +166,13 @@ export function createClientRecords(workers: number, capacity: number): ClientRe
   };
 }
 
-/** A thread's view of the shared records of all connections. Methods name a connection by the number of its record. */
+/** A thread's view of the shared records of all connections. Methods identify a connection by its record index. */
 export class ClientRecords {
   private readonly head: Int32Array;
   private readonly pool: Int32Array;
   /**
-   * Each worker's HEAD_D_TOTAL and HEAD_D_COUNTED. Only that worker writes them. Connections move, so only the sum of
-   * all has a meaning.
+   * Each worker's HEAD_D_TOTAL and HEAD_D_COUNTED, written only by that worker. Connections move between workers, so
+   * only the sum over all workers is meaningful.
    */
   private readonly totals: Float64Array;
   private readonly newestId: BigInt64Array;
@@ -227,7 +238,7 @@ export class ClientRecords {
     this.writeText(record, 'libVersion', '');
     this.writeText(record, 'user', 'default');
     i32[w + USER] = 0;
-    // The state comes last, so that `summary` does not count the flags of the record's previous connection.
+    // Store the state last, so that `summary` does not count the flags of the record's previous connection.
     Atomics.store(i32, w + STATE, STATE_OPEN);
     endChange(i32, w + SEQUENCE);
     Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
@@ -268,7 +279,7 @@ export class ClientRecords {
     const w = record * RECORD_WORDS;
     const from = this.workerOf(record);
     this.i32[w + FD] = fd;
-    // Another thread may set PINNED at the same time.
+    // Use an atomic add, because another thread may set PINNED concurrently.
     Atomics.add(this.i32, w + WORKER, this.worker - from);
     Atomics.add(this.head, this.worker * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
     Atomics.sub(this.head, from * HEAD_WORDS_PER_WORKER + HEAD_OPEN, 1);
@@ -276,8 +287,8 @@ export class ClientRecords {
   }
 
   /**
-   * Keeps a connection at its worker, and returns that worker. A move that has begun still completes. Any thread may
-   * call it.
+   * Pins a connection to its current worker and returns that worker's number. A move that is already in progress still
+   * completes. May be called from any thread.
    */
   pin(record: number): number {
     return Atomics.or(this.i32, record * RECORD_WORDS + WORKER, PINNED) & ~PINNED;
@@ -308,8 +319,8 @@ export class ClientRecords {
   }
 
   /**
-   * Records the sizes of the buffers. If `isAnonymous` is set, the client has not logged in, so none of its memory
-   * counts for maxmemory.
+   * Records the sizes of the connection's buffers. If `isAnonymous` is true, the client has not authenticated, and none
+   * of its memory counts towards maxmemory.
    */
   buffers(record: number, sizes: ClientBuffers, isAnonymous = false): void {
     const d = record * RECORD_DOUBLES;
@@ -321,7 +332,7 @@ export class ClientRecords {
     this.updateTotal(record);
   }
 
-  /** Sums up the memory of a connection after a part of it has changed. */
+  /** Recomputes a connection's total memory after one of its components has changed. */
   private updateTotal(record: number): void {
     const { i32, f64 } = this;
     const w = record * RECORD_WORDS;
@@ -343,15 +354,16 @@ export class ClientRecords {
   }
 
   /**
-   * All workers read these sums for maxmemory, and even a store of the same value would take the cache line from them.
+   * Adds to one of this worker's memory totals. Skips the store if nothing changes: all workers read these totals for
+   * maxmemory, and any store would invalidate their copy of the cache line.
    */
   private addToHead(field: number, bytes: number): void {
     if (bytes !== 0) this.totals[this.worker * HEAD_DOUBLES_PER_WORKER + field] += bytes;
   }
 
   /**
-   * Returns the memory of connections that counts for maxmemory. Their records do not, because they are there from the
-   * start.
+   * Returns the client memory that counts towards maxmemory. The records themselves are excluded, because they are
+   * reserved at startup.
    */
   dynamicBytes(): number {
     return this.sumOfWorkers(HEAD_D_COUNTED);
@@ -369,8 +381,9 @@ export class ClientRecords {
   }
 
   /**
-   * Marks the largest connections without CLIENT NO-EVICT as to be closed, until the others use at most `maxBytes`.
-   * Returns them; the caller wakes their workers. One thread at a time does so, or each would close enough of them.
+   * Marks the largest connections without CLIENT NO-EVICT for closing, until the remaining connections use at most
+   * `maxBytes`. Returns the marked connections; the caller must wake their workers. Runs under a lock, because
+   * concurrent callers would each evict the full excess.
    */
   evictLargest(maxBytes: number): { record: number; id: number }[] {
     return underWordLock(this.pool, POOL.evictionLock, () => {
@@ -455,7 +468,8 @@ export class ClientRecords {
   }
 
   /**
-   * Starts a new ticket. Watches with older tickets have no effect any more. Only the connection's thread may call it.
+   * Issues a new watch ticket, which invalidates all watches with older tickets. Only the connection's thread may call
+   * it.
    */
   newWatchTicket(record: number): number {
     const index = this.watchIndex(record);
@@ -475,7 +489,7 @@ export class ClientRecords {
     return record * RECORD_WORDS + CLAIM;
   }
 
-  /** Returns a new ticket, under which the client starts to wait. Only the connection's thread may call it. */
+  /** Issues a new claim ticket for a client that is about to block. Only the connection's thread may call it. */
   newClaimTicket(record: number): number {
     const index = this.claimIndex(record);
     const ticket = ((Atomics.load(this.i32, index) | 1) + 1) | 0;
@@ -483,7 +497,7 @@ export class ClientRecords {
     return ticket;
   }
 
-  /** Returns the current ticket, which is odd if the client does not wait. */
+  /** Returns the current claim ticket, which is odd if the client is not blocked. */
   claimTicket(record: number): number {
     return Atomics.load(this.i32, this.claimIndex(record));
   }
@@ -493,7 +507,10 @@ export class ClientRecords {
     return Atomics.load(this.i32, index) === ticket;
   }
 
-  /** Ends the wait. Returns false if another thread did so first. */
+  /**
+   * Atomically claims a blocked client, which gives the caller the right to end its wait. Returns false if another
+   * thread claimed it first.
+   */
   claim(index: number, ticket: number): boolean {
     return Atomics.compareExchange(this.i32, index, ticket, ticket | 1) === ticket;
   }
@@ -511,8 +528,8 @@ export class ClientRecords {
   }
 
   /**
-   * Records the state of client-side caching. `redirect` is the id of the client that gets the invalidations, 0 for
-   * itself, or -1 for none.
+   * Records the state of client-side caching. `redirect` is the id of the client that receives the invalidations: 0 for
+   * the client itself, or -1 if tracking is off.
    */
   setTracking(record: number, redirect: number, prefixes: number): void {
     this.f64[record * RECORD_DOUBLES + D_REDIRECT] = redirect;
@@ -521,8 +538,8 @@ export class ClientRecords {
   }
 
   /**
-   * Asks the connection's worker to close client `id`, if the record is still its own. The caller then wakes that
-   * worker.
+   * Requests that the connection's worker close client `id`. It has no effect if the record now belongs to another
+   * client. The caller must then wake that worker.
    */
   kill(record: number, id: number): void {
     Atomics.store(this.i32, record * RECORD_WORDS + KILL, killWord(id));
@@ -530,8 +547,8 @@ export class ClientRecords {
   }
 
   /**
-   * Returns true, and clears the request, if clients of this worker are to be closed. It must then check all its
-   * records with killWanted().
+   * Returns true, and clears the flag, if any client of this worker has been marked for closing. The worker must then
+   * check all its records with killWanted().
    */
   takeKillWanted(): boolean {
     const at = this.worker * HEAD_WORDS_PER_WORKER + HEAD_KILL_WANTED;
@@ -594,7 +611,7 @@ export class ClientRecords {
       if (isUnchanged(this.i32, w + SEQUENCE, before)) return info;
       spinPause();
     }
-    // The worker died during a write, and the process is about to end.
+    // The writing worker died in the middle of an update, so the process is about to exit.
     return null;
   }
 
@@ -639,7 +656,10 @@ export class ClientRecords {
     };
   }
 
-  /** A client that another worker has served does not wait any more, although its own worker may not know that yet. */
+  /**
+   * Returns a record's flags as reported to users. A blocked client that another worker has already served is not
+   * reported as waiting, even if its own worker has not processed that yet.
+   */
   private shownFlags(record: number): number {
     const flags = this.i32[record * RECORD_WORDS + FLAGS];
     const isUnserved = (flags & CLIENT_FLAG.blocked) !== 0 && (this.claimTicket(record) & 1) === 0;
@@ -655,8 +675,8 @@ export class ClientRecords {
   private readText(record: number, name: TextName): string {
     const field = TEXTS[name];
     const at = record * RECORD_BYTES + field.at;
-    // A half-written length is harmless, because the caller then reads again. But it must not cause a read outside the
-    // field.
+    // Clamp the length so that a concurrent write cannot cause a read outside the field. A wrong result is harmless,
+    // because the caller then retries.
     const length = Math.min(Math.max(this.i32[record * RECORD_WORDS + LENGTHS + field.index], 0), field.maxBytes);
     return this.records.bytes.toString('latin1', at, at + length);
   }

@@ -13,8 +13,8 @@
  *              writer.
  */
 /**
- * Maximum number of commands. The acceptor allocates the statistics without loading the commands, which would slow down
- * the start.
+ * The maximum number of commands. It is a constant so that the acceptor can allocate the statistics without loading the
+ * commands, which would slow down startup.
  */
 export const COMMAND_CAPACITY = 640;
 
@@ -28,7 +28,7 @@ const FAILED = 6;
 const SLOW_CALLS = 7;
 const SLOW_MICROS = 8;
 const FIELDS = 9;
-/** A timed call counts as slow from this duration on. */
+/** A timed call counts as slow if it takes at least this long. */
 const SLOW_FROM_MICROS = 1000;
 
 export interface CommandStatsMemory {
@@ -75,7 +75,8 @@ export class CommandStats {
   }
 
   /**
-   * Adds the time of a call that called() counts, in this or another thread. If `exact` is false, the time is a sample.
+   * Adds the duration of a call that is counted separately by called(), possibly in another thread. If `exact` is
+   * false, the duration is a sample that also represents untimed calls.
    */
   timed(command: number, micros: number, exact: boolean): void {
     const at = command * FIELDS + (exact ? EXACT_CALLS : SAMPLED_CALLS);
@@ -95,7 +96,10 @@ export class CommandStats {
     this.own[command * FIELDS + REJECTED]++;
   }
 
-  /** Returns this thread's calls of a command, and those that failed or were refused. A reset does not change them. */
+  /**
+   * Returns this thread's number of calls of a command, and its number of failed or rejected calls. CONFIG RESETSTAT
+   * does not affect these counts.
+   */
   ownCounts(command: number): { calls: number; errors: number } {
     const at = command * FIELDS;
     return { calls: this.own[at + CALLS], errors: this.own[at + FAILED] + this.own[at + REJECTED] };
@@ -115,7 +119,10 @@ export class CommandStats {
     return { calls, micros: this.micros(at, calls), rejected: this.sum(at + REJECTED), failed: this.sum(at + FAILED) };
   }
 
-  /** Returns the slow calls since the last reset. A sample counts only for itself, because it may be an outlier. */
+  /**
+   * Returns the slow calls since the last reset. Sampled calls are not extrapolated, because a slow sample may be an
+   * outlier.
+   */
   slowCalls(command: number): { calls: number; micros: number } {
     return { calls: this.sum(command * FIELDS + SLOW_CALLS), micros: this.sum(command * FIELDS + SLOW_MICROS) };
   }

@@ -1,6 +1,6 @@
 /**
- * The memory limit of the container, and what it leaves for the data. The acceptor writes it
- * (src/server/main/container-watch.ts); all threads read.
+ * The container's memory limit, and the resulting limits on the data size. The acceptor writes them
+ * (src/server/main/container-watch.ts), and all threads read them.
  */
 import type { InfoFields } from './info-fields.ts';
 
@@ -10,7 +10,7 @@ const EVICT_ABOVE = 2;
 const REFUSE_ABOVE = 3;
 const WORDS = 4;
 
-/** Sizes of the data, as MemoryBudget.dataBytes counts them. */
+/** Thresholds for the data size, as measured by MemoryBudget.dataBytes. */
 export interface DataBounds {
   /** Above this size keys are evicted, or writes are refused if the policy evicts none. */
   readonly evictAbove: number;
@@ -18,7 +18,7 @@ export interface DataBounds {
   readonly refuseAbove: number;
 }
 
-/** Allocates the shared words. They say that there is no limit. */
+/** Allocates the shared memory, initialized to "no limit". */
 export function createContainerLimit(): SharedArrayBuffer {
   return new SharedArrayBuffer(WORDS * 8);
 }
@@ -44,13 +44,15 @@ export class ContainerLimit implements DataBounds {
     return this.f64[REFUSE_ABOVE];
   }
 
-  /** Publishes a measurement. `neededBytes` is the resident size without the pages that the allocator can use again. */
+  /**
+   * Publishes a measurement. `neededBytes` is the resident set size minus the free pages that the allocator can reuse.
+   */
   set(limitBytes: number, neededBytes: number, { evictAbove, refuseAbove }: DataBounds): void {
     const { f64 } = this;
     f64[EVICT_ABOVE] = evictAbove;
     f64[REFUSE_ABOVE] = refuseAbove;
     f64[NEEDED] = neededBytes;
-    // The limit comes last, because it makes the bounds count.
+    // Store the limit last, because a nonzero limit tells readers that the bounds are valid.
     f64[LIMIT] = limitBytes;
   }
 

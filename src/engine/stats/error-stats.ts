@@ -73,7 +73,7 @@ export class ErrorStats {
   }
 
   private findIndex(code: string): number {
-    // New codes are rare, and the lock is held for only a few stores.
+    // A spin lock is sufficient: new codes are rare, and the lock is held for only a few stores.
     while (Atomics.compareExchange(this.words, LOCK, 0, 1) !== 0) spinPause();
     const used = Atomics.load(this.words, USED);
     let index = 0;

@@ -1,6 +1,6 @@
 /**
- * Readiness: the reasons why this server cannot do its job now. `/readyz`, INFO health, the metrics and `skein health`
- * all show this one list. A feature adds its reasons as `health` of its declarations.
+ * Readiness checks: the reasons why this server currently cannot serve clients. `/readyz`, INFO health, the metrics and
+ * `skein health` all report this list. A feature adds checks through the `health` member of its declarations.
  */
 import { BUSY_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import type { InfoFields } from './info-fields.ts';
@@ -8,20 +8,23 @@ import type { InfoSource } from './info-source.ts';
 
 /** One condition in which the server is not ready. Several checks may have the same reason. */
 export interface HealthCheck {
-  /** Lower-case words with hyphens. Alert rules use it, so it never changes. */
+  /** An identifier of lower-case words with hyphens. It must never change, because alert rules depend on it. */
   readonly reason: string;
-  /** One line for the operator. It is a fixed text, because `/readyz` shows it without a login. */
+  /**
+   * A one-line explanation for the operator. It must be a constant string, because `/readyz` shows it without
+   * authentication.
+   */
   readonly text: string;
   /** Returns true while the condition holds. It runs on any worker, also while the data loads, and must not wait. */
   holds(source: InfoSource): boolean;
 }
 
-/** The checks of a server, and the facts for those of the core. */
+/** A server's health checks, and the server state that the core's checks read. */
 export interface HealthSource {
   readonly checks: readonly HealthCheck[];
   /** Returns the current bits of STATE. */
   stateBits(): number;
-  /** Returns true from the request to shut down until the process ends or goes on. */
+  /** Returns true from the shutdown request until the process exits or the shutdown is cancelled. */
   isStopping(): boolean;
   /** Returns true if the journal's last error was a lack of space. */
   isDiskFull(): boolean;
@@ -33,7 +36,10 @@ function hasBits({ health }: InfoSource, bits: number): boolean {
   return (health.stateBits() & bits) !== 0;
 }
 
-/** A server at maxmemory or at its container's limit is ready, because clients must reach it to read and to delete. */
+/**
+ * The core's health checks. A server at maxmemory or at its container's memory limit counts as ready, because clients
+ * must still reach it to read and delete keys.
+ */
 export const CORE_HEALTH: readonly HealthCheck[] = [
   { reason: 'loading', text: 'The server is loading its data.', holds: (source) => source.loading },
   { reason: 'shutting-down', text: 'The server is shutting down.', holds: ({ health }) => health.isStopping() },

@@ -1,14 +1,14 @@
 /**
- * The keys that HOTKEYS has seen, with what each has cost. In shared memory, for all workers; it is used only while
- * they are tracked.
+ * The keys that HOTKEYS has observed, with the time and traffic of each. The table is in shared memory, is shared by
+ * all workers, and is updated only while tracking is on.
  *
  *   head     Int32: [ lock | entries ] [ hash of each entry ] [ length of each key ] [ index: entry + 1 by hash, 0 =
  *            free ]
  *   sums     Float64, two for each entry: microseconds, bytes
  *   names    NAME_BYTES for each entry
  *
- * When the table is full the cheapest keys are dropped. So the sums are approximate, except those of keys that have
- * been costly all the time.
+ * When the table is full, the keys with the lowest sums are dropped. The sums are therefore approximate, except for
+ * keys that have stayed in the table throughout.
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
@@ -61,7 +61,10 @@ export class HotKeyTable {
     this.names = new GrowingMemory(memory.names);
   }
 
-  /** Adds to the sums of the key bytes[start, end). A key for whose name there is no memory is left out. */
+  /**
+   * Adds to the sums of the key bytes[start, end). The key is ignored if it is too long or there is no memory for its
+   * name.
+   */
   add(hash: number, bytes: Buffer, start: number, end: number, micros: number, netBytes: number): void {
     if (end - start > NAME_BYTES) return;
     lockWord(this.words, LOCK);
@@ -135,7 +138,7 @@ export class HotKeyTable {
     const { words, sums, names } = this;
     const kept = Object.values(METRIC).flatMap((metric) => this.ranked(metric).slice(0, HOT_KEY_ENTRIES / 4));
     words.fill(0, INDEX);
-    // The order is ascending, so an entry never moves onto one that is still needed.
+    // Compact in ascending order, so that an entry never overwrites another entry that is still needed.
     const order = [...new Set(kept)].sort((a, b) => a - b);
     order.forEach((from, to) => {
       words[HASHES + to] = words[HASHES + from];

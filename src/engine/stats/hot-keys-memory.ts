@@ -19,8 +19,8 @@ export const CONTROL = {
   /** The time at which tracking ends. It is Infinity while tracking lasts until HOTKEYS STOP. */
   endsMs: 6,
   /**
-   * The CPU time of the process in microseconds: first its value at the start of the tracking, then the time used
-   * during it.
+   * The user and system CPU time of the process, in microseconds. While tracking, these are the values at its start;
+   * after it stops, the time used during it.
    */
   user: 7,
   system: 8,
@@ -29,7 +29,7 @@ export const CONTROL = {
 } as const;
 const CONTROL_NUMBERS = 10;
 
-/** One cache line for each worker. */
+/** The number of Float64 totals per worker, which fills one cache line. */
 export const TOTALS = 8;
 
 export interface HotKeysMemory {

@@ -1,13 +1,13 @@
 /**
- * The lines of INFO keysizes, in the form of Redis 8: `db0_distrib_lists_items:1=7,4=2,1K=1`. Each number is the least
- * size of its class.
+ * The lines of INFO keysizes, in Redis 8's format: `db0_distrib_lists_items:1=7,4=2,1K=1`. Each label is the lower
+ * bound of its size class.
  */
 
 import { SIZE_CLASSES, SIZED_TYPES } from '../../storage/keyspace/key-sizes.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoSpace } from './info-source.ts';
 
-/** The index is the number of the type. */
+/** The field name suffixes, indexed by type number. */
 const NAMES = ['strings_sizes', 'lists_items', 'sets_items', 'zsets_items', 'hashes_items'];
 const UNITS = ['', 'K', 'M', 'G'];
 

@@ -5,12 +5,13 @@ import type { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sum } from './memory-use.ts';
 
-/** Writes INFO load. It is no default section, because it reads files of the operating system. */
+/** Writes INFO load. It is not a default section, because it reads operating system files. */
 export function loadSection(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
   const { settings, counters, commandStats } = source;
   const cores = availableParallelism();
   const machine = cpuTimes();
-  // The server's own clock is no base for rates: a program that embeds the server can move it.
+  // Report the real process uptime as the time base for rates, because a program that embeds the server can shift the
+  // server's own clock.
   fields.add('process_uptime_usec', Math.round(process.uptime() * 1e6));
   fields.add('stat_resets', commandStats.resets);
   fields.add('total_changes', counters.sum('changes'));
@@ -20,7 +21,8 @@ export function loadSection(source: InfoSource, fields: InfoFields, commands: re
     'available_workers',
     settings.number('workers') || Math.min(cores, settings.number('max-workers') || cores),
   );
-  // Stopped workers are listed too, or a restarted worker's whole busy time would appear in one interval.
+  // Include stopped workers; otherwise the entire busy time of a restarted worker would appear within one sampling
+  // interval.
   for (const [worker, ms] of counters.perThread('busyMs').entries())
     if (ms > 0) fields.add(`worker${worker}_busy_usec`, Math.round(ms * 1000));
   for (const { name, ids } of commands) {

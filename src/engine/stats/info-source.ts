@@ -39,7 +39,7 @@ export interface InfoSpace {
   readonly fieldExpiries: { count(db: number): number };
   /** The number of keys by type and size. */
   readonly sizes: { addTo(totals: Float64Array, db: number): void };
-  /** Large values are freed in steps. */
+  /** Counters of the large values that are freed incrementally (lazy free). */
   readonly values: { readonly objectsPending: number; readonly objectsFreed: number };
   /** Bytes of the keys of each memory rule. */
   readonly accounts: { bytesOf(rule: number): number };
@@ -63,8 +63,8 @@ export interface InfoJournal {
 }
 
 /**
- * What the commands of features see of their worker. Each feature adds an optional member by declaration merging, and
- * sets it if it is on.
+ * The per-worker state of features that their commands can access. Each feature adds an optional member by declaration
+ * merging, and sets it if the feature is enabled.
  */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface FeatureContext {}
@@ -83,16 +83,16 @@ export interface InfoSource {
   readonly health: HealthSource;
   readonly diskWaits: DiskWaits;
   readonly features: FeatureContext;
-  /** The links to other nodes. A feature that has some sets it. */
+  /** Statistics of the links to other nodes. Set by a feature that maintains such links. */
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
   /** See src/engine/api/session/placement.ts. */
   readonly placement: { readonly splitsBySlot: boolean; readonly sendsRedirects: boolean } | null;
   readonly spaces: readonly InfoSpace[];
   readonly journals: readonly InfoJournal[];
-  /** The numbers of SAVE; see save-state.ts. */
+  /** The snapshot and rewrite state, indexed by SAVE (save-state.ts). */
   readonly saves: Float64Array;
 
-  /** Snapshots of connections. */
+  /** The number and retained memory of the open CLIENT SNAPSHOT views. */
   readonly readViews: { readonly count: number; readonly keptBytes: number };
   readonly snapshotMemory: { boundBytes(): number; timesFull(): number };
   readonly scripting: InfoScripts;
@@ -110,15 +110,18 @@ export interface InfoSource {
   readonly configFile: string;
   /** The name of this thread's transport. */
   readonly ioBackend: string;
-  /** Returns what encrypts new connections of tls-port: `openssl`, `node`, or `none` without that port. */
+  /**
+   * Returns the TLS implementation used for new connections on tls-port: `openssl`, `node`, or `none` if that port is
+   * disabled.
+   */
   tlsBackend(): string;
-  /** The slower ways that this thread takes because the runtime lacks a private part of Node.js. */
+  /** The names of the slower fallback paths that this thread uses because an internal Node.js API is unavailable. */
   readonly nodeFallbacks: ReadonlySet<string>;
   readonly pid: number;
   readonly loading: boolean;
   /** True while a replica serves its old data and loads a snapshot. */
   readonly asyncLoading: boolean;
-  /** Returns how far loading has come. `beganMs` is a monotonic time. */
+  /** Returns the progress of loading the dataset. `beganMs` is a monotonic time. */
   loadProgress(): { beganMs: number; totalBytes: number; loadedBytes: number };
   /** Returns the estimated average time to live of keys with an expiry time, in ms. */
   averageTtl(db: number): number;
@@ -127,11 +130,14 @@ export interface InfoSource {
   diskBroken(): boolean;
   /** Returns how often commands have waited for a shard. */
   latchWaits(shard: number): number;
-  /** Returns the number of fsyncs by group commits, the number of group commits that synced, or their total time. */
+  /**
+   * Returns a group commit statistic: the number of fsyncs (`syncs`), the number of group commits that synced
+   * (`commits`), or their total time (`syncMs`).
+   */
   syncStatistic(name: 'syncs' | 'commits' | 'syncMs'): number;
   /**
-   * Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 without a pause. `all` is true if it pauses
-   * reads, too.
+   * Returns the state of CLIENT PAUSE. `endMs` is a monotonic time, or 0 if there is no pause. `all` is true if reads
+   * are also paused.
    */
   pauseState(): { endMs: number; all: boolean };
   clockMicros(): number;
@@ -190,15 +196,16 @@ export interface InfoCommand {
 }
 
 /**
- * Returns the unix ms that the system clock, as it is set now, gives a monotonic time. Rounding makes two calls agree.
+ * Converts a monotonic time to Unix ms according to the current system clock. The offset is rounded to 100 ms so that
+ * repeated calls return the same result.
  */
 export function unixMsOf(source: Pick<InfoSource, 'nowMs' | 'monotonicMs'>, monotonicMs: number): number {
   return monotonicMs + Math.round((source.nowMs() - source.monotonicMs()) / 100) * 100;
 }
 
 /**
- * Returns the mode that INFO and HELLO show. `isNodePort` is true for a client that has connected to the port of a
- * node.
+ * Returns the server mode that INFO and HELLO report. `isNodePort` is true for a client that connected to the port of a
+ * per-worker node.
  */
 export function modeName({ placement }: InfoSource, isNodePort: boolean): string {
   return isNodePort || placement?.sendsRedirects ? 'cluster' : 'standalone';

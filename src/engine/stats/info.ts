@@ -1,6 +1,6 @@
 /**
- * The text of INFO. Each section is a function that adds its fields. Redis fields without a counterpart in Skein are 0
- * if that is true (it never happens here), and missing otherwise.
+ * Builds the reply of INFO. Each section is a function that adds its fields. A Redis field without a counterpart in
+ * Skein is reported as 0 if that is accurate (the event never occurs in Skein), and is omitted otherwise.
  */
 
 import os from 'node:os';
@@ -24,14 +24,17 @@ import { addDiskWaitFields } from './slow-disk.ts';
 const SECONDS_PER_DAY = 86_400;
 let machine: { readonly system: string; readonly memoryBytes: number } | undefined;
 
-/** Returns the facts about the machine. As in Redis, they are read only once, because that takes system calls. */
+/**
+ * Returns the operating system name and total memory. As in Redis, they are read only once, because that requires
+ * system calls.
+ */
 function machineFacts(): NonNullable<typeof machine> {
   return (machine ??= { system: `${os.type()} ${os.release()} ${os.machine()}`, memoryBytes: os.totalmem() });
 }
 
 /**
- * Says for each shard whether the client's node counts its keys. It is null if the client has connected to no node's
- * port.
+ * For each shard, whether its keys are included in the statistics of the client's node. Null if the client did not
+ * connect to a node port, in which case all shards are included.
  */
 type Counted = readonly boolean[] | null;
 export type InfoWriter = (
@@ -48,7 +51,7 @@ export interface InfoSection {
   readonly write: InfoWriter;
   /** True if INFO without arguments shows it. */
   readonly isDefault: boolean;
-  /** If this returns false, only the section's own name shows it. */
+  /** If this returns false, the section is shown only when it is requested by name. */
   appliesTo?(source: InfoSource): boolean;
 }
 
@@ -136,11 +139,11 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('used_memory_rss', rss);
   fields.bytes('used_memory_peak', peak);
   fields.add('used_memory_peak_perc', `${ratio(used * 100, peak)}%`);
-  // Scripts, connections and logs are overhead, too.
+  // The overhead also includes scripts, connections and logs, that is, all used memory other than data.
   const overhead = overheadBytes(source) + Math.max(0, used - use.dataBytes);
   const dataset = Math.max(0, used - overhead);
   fields.add('used_memory_overhead', overhead);
-  // Nothing that counts exists at the start.
+  // used_memory_startup is 0, because none of the memory that used_memory counts exists at startup.
   fields.zeros('used_memory_startup');
   fields.add('used_memory_dataset', dataset);
   fields.add('used_memory_dataset_perc', `${ratio(dataset * 100, used)}%`);
@@ -149,7 +152,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.add('allocator_resident', resident);
   const { scripts, scriptBytes, libraries, libraryBytes, functions } = source.scripting.stats();
   const heapBytes = source.counters.sum('scriptHeapBytes');
-  // Scripts and functions share an engine.
+  // Scripts and functions share one engine, so all of its heap is reported under eval.
   fields.add('used_memory_vm_eval', heapBytes);
   fields.bytes('used_memory_lua', heapBytes);
   fields.add('used_memory_scripts_eval', scriptBytes);
@@ -328,12 +331,15 @@ const UNUSED_STATS: readonly string[] = [
   ...['total_forks', 'latest_fork_usec', 'io_threaded_reads_processed', 'io_threaded_writes_processed'],
 ];
 
-/** Returns the highest count of any thread, for work that threads do side by side. */
+/**
+ * Returns the maximum of a counter over all threads. Used for work that threads do in parallel, where a sum would be
+ * misleading.
+ */
 function highest(source: InfoSource, counter: CounterName): number {
   return Math.round(Math.max(...source.counters.perThread(counter)));
 }
 
-/** The fields are explained in docs/guide/tuning.md. */
+/** Adds the latch statistics. docs/guide/tuning.md explains the fields. */
 function latches({ counters }: InfoSource, fields: InfoFields): void {
   const [holds, commands] = [counters.sum('latchHolds'), counters.sum('latchCommands')];
   fields.add('latch_holds', holds);
@@ -399,7 +405,7 @@ function commandstats(source: InfoSource, fields: InfoFields, commands: readonly
     const failed = sum(counts, (one) => one.failed);
     if (calls + rejected + failed === 0) continue;
     const micros = sum(counts, (one) => one.micros);
-    // Monitoring tools parse these by position.
+    // Keep the order of these values, because monitoring tools parse them by position.
     const time = `usec=${Math.round(micros)},usec_per_call=${ratio(micros, calls)}`;
     fields.add(`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=${rejected},failed_calls=${failed}`);
   }
@@ -480,8 +486,8 @@ export const CORE_SECTIONS: readonly InfoSection[] = [
 ];
 
 /**
- * Returns the reply of INFO. `names` has sections in lower case, or 'default', 'all' or 'everything'. If it is empty,
- * the default ones are shown.
+ * Returns the reply of INFO. `names` contains lower-case section names, or 'default', 'all' or 'everything'. If it is
+ * empty, the default sections are shown.
  */
 export function infoText(
   source: InfoSource,

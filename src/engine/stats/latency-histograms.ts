@@ -67,7 +67,10 @@ export class LatencyHistograms {
     this.thread = thread;
   }
 
-  /** Records a call that took `micros` and represents `calls` calls. Without memory it is left out. */
+  /**
+   * Records a call that took `micros` and represents `calls` calls. The call is dropped if memory for the histogram
+   * cannot be committed.
+   */
   add(command: number, micros: number, calls: number): void {
     const place = this.places[this.thread * this.commands + command] || this.open(command);
     if (place === 0) return;
@@ -129,9 +132,9 @@ export class LatencyHistograms {
   }
 
   /**
-   * Returns how many calls of these commands took how long: the upper limit of each bucket in microseconds, and its
-   * calls. `without` has calls to subtract from each bucket. After a reset that can give a negative number, whose
-   * growth is still right.
+   * Returns the latency distribution of these commands, as pairs of a bucket's upper bound in microseconds and its
+   * number of calls. `without` contains counts to subtract from each bucket. After a reset this can produce negative
+   * counts, but the differences between successive results remain correct.
    */
   distribution(commands: readonly number[], without?: Float64Array): [micros: number, calls: number][] {
     const result: [number, number][] = [];

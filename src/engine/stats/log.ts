@@ -6,7 +6,7 @@ import { hidesUserData, REDACTED, shownText } from './user-data.ts';
 export type LogLevel = 'debug' | 'verbose' | 'notice' | 'warning';
 
 const MARKS: Record<LogLevel, string> = { debug: '.', verbose: '-', notice: '*', warning: '#' };
-/** The setting loglevel has the same order, and ends with `nothing`. */
+/** The log levels in ascending order of severity. The loglevel setting uses the same order, followed by `nothing`. */
 const ORDER: readonly LogLevel[] = ['debug', 'verbose', 'notice', 'warning'];
 const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec'];
 const MS_PER_MINUTE = 60_000;
@@ -29,7 +29,7 @@ function isoTime(unixMs: number): string {
   return new RealDate(unixMs + ahead * MS_PER_MINUTE).toISOString().replace('Z', zone);
 }
 
-/** Formats log lines as the settings say at that moment, and passes on those at or above `loglevel`. */
+/** Formats log lines according to the current settings, and writes the lines whose level is at or above `loglevel`. */
 export class Log {
   /** Returns true while the server follows a master. It is set once the shared memory exists. */
   isReplica: () => boolean = () => false;
@@ -51,12 +51,14 @@ export class Log {
       this.write(`${this.format(level, this.shown(text))}\n`);
   }
 
-  /** Returns the text as `line` would show it, for standard error. */
+  /** Applies the same redaction as `line` to a message that is written to standard error. */
   shown(text: string): string {
     return shownText(this.settings, text);
   }
 
-  /** Returns a key or another text of a user as a line may show it. */
+  /**
+   * Returns a key or other user data for inclusion in a log line, or REDACTED if hide-user-data-from-log is enabled.
+   */
   userData(text: string): string {
     return hidesUserData(this.settings) ? REDACTED : text;
   }

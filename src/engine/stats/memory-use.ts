@@ -1,6 +1,6 @@
 /**
- * Where the resident memory of the process is, for INFO and MEMORY. The numbers are read without latches, so those of
- * different shards are not from the same moment.
+ * A breakdown of the process's resident memory, for INFO and MEMORY. The numbers are read without latches, so different
+ * shards are sampled at slightly different times.
  *
  *   rss   | runtime | logs, old bytes | resident                                   |
  *                                     | active                             | dirty |
@@ -10,7 +10,7 @@ import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { InfoSource, InfoSpace } from './info-source.ts';
 import { residentBytes } from './resident-memory.ts';
 
-/** Returns the pools of the shards, each of them once. */
+/** Returns the distinct page pools of the shards. */
 export function poolsOf({ spaces }: Pick<InfoSource, 'spaces'>): PagePool[] {
   return [...new Set(spaces.map(({ arena }) => arena.pool))];
 }
@@ -19,7 +19,7 @@ export function poolsOf({ spaces }: Pick<InfoSource, 'spaces'>): PagePool[] {
 export function tableBytes(space: InfoSpace, db: number): number {
   const root = space.root(db);
   const bytes = root === 0 ? 0 : space.table.bytes(root);
-  // The root of a dropped table may hold other data by now.
+  // Check the root again: if the table was dropped during the read, its block may already contain other data.
   return space.root(db) === root ? bytes : 0;
 }
 
@@ -28,22 +28,22 @@ export function slotIndexBytes(space: InfoSpace): number {
   return space.slots?.bytes ?? 0;
 }
 
-/** The sizes of one moment, in bytes. */
+/** A measurement of the memory usage at construction time. All sizes are in bytes. */
 export class MemoryUse {
   readonly rss = residentBytes();
   /** The blocks of keys, values and their tables. */
   readonly dataBytes: number = 0;
   /** The free blocks in the slabs of the data. Defragmentation reduces them. */
   readonly slabFreeBytes: number = 0;
-  /** The pages of journals, the replication stream, and the old bytes of snapshots. */
+  /** The pages used by journals, the replication stream, and the old versions that snapshots retain. */
   readonly logBytes: number;
   /** The free pages that are resident. */
   readonly dirtyBytes: number = 0;
-  /** The records that are not in their files yet. */
+  /** The journal records that have not been written to their files yet. */
   readonly journalBytes: number = 0;
   /** The buffers that maxmemory does not count: unwritten records and the replication stream. */
   readonly notCountedBytes: number;
-  /** What Redis calls used_memory: all that maxmemory counts, and those buffers. */
+  /** Redis's used_memory: everything that counts towards maxmemory, plus `notCountedBytes`. */
   readonly usedBytes: number;
 
   constructor(source: Pick<InfoSource, 'spaces' | 'journals' | 'replication' | 'usedBytes'>) {
@@ -82,9 +82,9 @@ export class MemoryUse {
   }
 
   /**
-   * What the resident size would be without fragmentation. Redis compares with used_memory, which includes its few
-   * megabytes of runtime. Ours is included here, so the ratio is 1 for an empty server, above 1.5 if memory is wasted,
-   * and below 1 if the data is swapped out.
+   * The resident size without fragmentation, which is the denominator of mem_fragmentation_ratio. Redis divides by
+   * used_memory, which includes its few megabytes of runtime. Skein's runtime memory is included here for the same
+   * effect: the ratio is 1 for an empty server, above 1.5 if memory is wasted, and below 1 if data is swapped out.
    */
   get neededBytes(): number {
     return this.runtimeBytes + this.logBytes + this.dataBytes;

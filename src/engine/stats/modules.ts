@@ -1,4 +1,6 @@
-/** The modules of Redis whose commands features provide. Clients look for them in MODULE LIST, HELLO and INFO. */
+/**
+ * The Redis modules whose commands are provided by features. Clients detect them through MODULE LIST, HELLO and INFO.
+ */
 
 import { addModuleLines, type ModuleLines } from '../../config/module-lines.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -7,16 +9,18 @@ import type { InfoSource } from './info-source.ts';
 
 export interface RedisModule extends ModuleLines {
   readonly name: string;
-  /** The version whose commands it has: 20800 stands for 2.8.0. */
+  /** The module version whose commands are implemented: 20800 means 2.8.0. */
   readonly version: number;
-  /** True if its commands are refused where keys are split by slot. The module is then not shown. */
+  /**
+   * True if the module's commands are rejected when keys are split across nodes by slot. The module is then not listed.
+   */
   readonly needsAllKeys?: boolean;
 }
 
 const modules: RedisModule[] = [];
 export const MODULES: readonly RedisModule[] = modules;
 
-/** Registers a module for this thread. That adds none of its commands. */
+/** Registers a module for this thread. This does not register the module's commands. */
 export function addModule(module: RedisModule): void {
   modules.push(module);
   addModuleLines(module);
@@ -26,7 +30,7 @@ function shownModules({ placement }: InfoSource): RedisModule[] {
   return modules.filter(({ needsAllKeys }) => !(needsAllKeys && placement?.splitsBySlot));
 }
 
-/** Writes the list of MODULE LIST and HELLO. The path is empty, as that of the modules that are built into Redis 8. */
+/** Writes the module list of MODULE LIST and HELLO. The path is empty, as it is for the modules built into Redis 8. */
 export function replyModules(source: InfoSource, reply: ReplyWriter): void {
   const shown = shownModules(source);
   reply.array(shown.length);

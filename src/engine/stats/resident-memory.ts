@@ -1,8 +1,8 @@
 let lastBytes = 0;
 
 /**
- * Returns the resident memory of the process. If the system does not tell it (no free file descriptor), returns the
- * last known value.
+ * Returns the resident set size of the process. If it cannot be read (for example, no file descriptor is free), returns
+ * the last known value.
  */
 export function residentBytes(): number {
   try {

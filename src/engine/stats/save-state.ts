@@ -22,11 +22,14 @@ export const SAVE = {
   rewriteBegunMs: 8,
   rewriteLastSeconds: 9,
   rewrites: 10,
-  /** 1 if a rewrite follows the current snapshot. */
+  /** 1 if a rewrite is scheduled to start after the current snapshot. */
   rewriteScheduled: 11,
-  /** Size of the snapshots with which the journal begins. */
+  /** The total size of the journals' RDB base files. */
   baseBytes: 12,
-  /** 1 if the current snapshot or rewrite must stop. Any thread sets it; it is cleared when that has ended. */
+  /**
+   * 1 if the current snapshot or rewrite must be cancelled. Any thread may set it; it is cleared when the snapshot or
+   * rewrite has ended.
+   */
   stop: 13,
   /** The number of keys in the current snapshot. */
   keysTotal: 14,
@@ -37,10 +40,10 @@ export const SAVE = {
   /** Keys of the last RDB file that was loaded: added, and skipped because they had expired. */
   loadedKeys: 17,
   expiredKeys: 18,
-  /** The keys of the current snapshot that are written: a number for each thread that writes it, up to the end. */
+  /** The first of MAX_WRITERS counters, one per writer thread, of the keys written so far in the current snapshot. */
   keysDone: 19,
 } as const;
-/** The most threads that write one snapshot. More would only wait for the disk. */
+/** The maximum number of threads that write one snapshot. More threads would only wait for the disk. */
 export const MAX_WRITERS = 4;
 const SAVE_WORDS = SAVE.keysDone + MAX_WRITERS;
 

@@ -5,8 +5,8 @@
 import type { Counters } from '../../../native-free-shm/sync/counters.ts';
 
 /**
- * The counters that CONFIG RESETSTAT keeps. Save points use the changes, memory and threads in use are not statistics,
- * and monitoring tools follow the busy time of threads.
+ * The counters that CONFIG RESETSTAT does not reset: `changes` is needed by save points, gauges of current usage are
+ * not statistics, and monitoring tools track the busy time of threads.
  */
 export const KEPT_COUNTERS: readonly string[] = [
   'fixedConnections',

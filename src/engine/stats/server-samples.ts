@@ -64,7 +64,8 @@ export class ServerSamples {
     for (let i = 0; i < RATES.length; i++) {
       const raw = counters.sum(RATES[i]);
       const grown = raw - f64[AT_RAW + i];
-      // There is no rate if the clock did not advance, and none below 0 after a reset of the counters.
+      // Skip the rate if the clock did not advance, and clamp it to 0, because the counters decrease when they are
+      // reset.
       if (!isFirst && elapsedMs > 0) f64[AT_RINGS + i * RING + ringIndex] = Math.max(0, (grown * 1000) / elapsedMs);
       f64[AT_RAW + i] = raw;
     }

@@ -1,11 +1,10 @@
 /**
- * How long the shards were busy with commands, in shared memory.
+ * The time that each shard has spent executing commands, in shared memory.
  *
  *   Float64:  [ thread 0: microseconds of shard 0, 1, … | a free cache line ] [ thread 1 … ] …
  *
- * It comes from the timed commands, of which each counts for the others that it represents
- * (src/engine/dispatch/command-timing.ts). So it is an estimate, and an untimed command costs nothing. Each thread
- * writes its own part only.
+ * The times are extrapolated from the sampled commands (src/engine/dispatch/command-timing.ts), so they are estimates,
+ * and untimed commands have no overhead. Each thread writes only its own section.
  */
 const LINE_DOUBLES = 16;
 
@@ -14,7 +13,10 @@ export interface ShardLoadsMemory {
   shards: number;
 }
 
-/** The buffer need not begin on a cache line, so a line lies between the parts of two threads. */
+/**
+ * Returns the number of doubles per thread, including padding that prevents false sharing. A full cache line of padding
+ * is needed because the buffer may not be aligned to a cache line.
+ */
 function partDoubles(shards: number): number {
   return shards + LINE_DOUBLES;
 }

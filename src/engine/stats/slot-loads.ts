@@ -1,6 +1,6 @@
 /**
- * Time and traffic of each hash slot, for CLUSTER SLOT-STATS. Only samples come here, so all workers share one table
- * and one lock.
+ * The execution time and traffic of each hash slot, for CLUSTER SLOT-STATS. Only sampled commands are recorded, so a
+ * single table and lock suffice for all workers.
  *
  *   Int32 lock | unused | Float64 for each slot: the numbers of SLOT_METRICS
  */
@@ -9,7 +9,7 @@ import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sy
 
 export const SLOT_METRICS: readonly string[] = ['cpu-usec', 'network-bytes-in', 'network-bytes-out'];
 
-/** Allocates the shared table. Its pages become resident when samples come. */
+/** Allocates the shared table. Its pages become resident only when samples are recorded. */
 export function createSlotLoads(slots: number): SharedArrayBuffer {
   return sparseBytes((1 + slots * SLOT_METRICS.length) * 8);
 }
@@ -40,7 +40,7 @@ export class SlotLoads {
   }
 
   reset(): void {
-    // An unused table stays uncommitted.
+    // Skip the fill if the table is all zeros, so that the pages of an unused table are not committed.
     if (this.sums.some((sum) => sum !== 0)) underWordLock(this.lock, 0, () => this.sums.fill(0));
   }
 }

@@ -3,13 +3,13 @@ import type { DiskWaitCause, DiskWaitStats, DiskWaits } from '../../storage/jour
 import type { InfoFields } from './info-fields.ts';
 import type { LatencyEvent } from './latency-events.ts';
 
-/** The LATENCY event of each cause, or null if no client waits, and a sentence for the operator. */
+/** For each cause of a disk wait: its LATENCY event (null if no client waits), and an explanation for the operator. */
 export const DISK_WAIT_REPORTS: Record<DiskWaitCause, { event: LatencyEvent | null; text: string }> = {
   write: { event: 'aof-write', text: 'Clients wait for writes to the journal files.' },
   backlog: { event: 'aof-write', text: 'Writes wait because too much of the journal is not in its files yet.' },
   fsync: {
     event: null,
-    // The first sentence is Redis's, because log monitors search for it.
+    // The first sentence is identical to Redis's, because log monitors search for it.
     text: 'Asynchronous AOF fsync is taking too long (disk is busy?). With everysec a power failure can lose more than a second of writes.',
   },
   always: { event: 'aof-fsync-always', text: 'Replies wait for fsync because of the policy always or WAITAOF.' },

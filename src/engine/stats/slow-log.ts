@@ -20,7 +20,7 @@ import type { Args } from '../../resp/args.ts';
 /** The upper limit for slowlog-max-len. */
 export const SLOWLOG_SLOTS = 16_384;
 const SLOT_BYTES = 6144;
-/** Room for a text such as '... (2147483647 more arguments)' with its length. */
+/** The space needed for a truncation marker such as '... (2147483647 more arguments)', including its length prefix. */
 const NOTE_BYTES = 34;
 const REDACTED = '(redacted)';
 
@@ -65,7 +65,10 @@ export interface SlowLogLimits {
   readonly maxBytes: number;
 }
 
-/** Returns the limits of a log whose length the setting `length` gives. */
+/**
+ * Returns the limits of a slow log or command log. `length` is the name of the setting for its maximum number of
+ * entries.
+ */
 export function slowLogLimits(settings: SettingsStore, length: SettingName): SlowLogLimits {
   return {
     maxEntries: settings.number(length),
@@ -92,7 +95,7 @@ export class SlowLog {
     this.slots = new GrowingMemory(memory.slots);
   }
 
-  /** Adds a command, shortened as the limits say, and without its secret arguments. */
+  /** Adds an entry for a command, truncated according to `limits` and with its secret arguments redacted. */
   add(
     args: Args,
     isSecret: (arg: number) => boolean,
@@ -105,10 +108,11 @@ export class SlowLog {
     underWordLock(this.words, LOCK, () => {
       this.trim(Math.min(Math.max(maxEntries, 1), SLOWLOG_SLOTS) - 1);
       const { words } = this;
-      // Without memory for another slot the oldest entry makes room.
+      // If memory for another slot cannot be committed, drop the oldest entry and reuse its slot.
       if (!this.slots.reach((words[ENTRIES] + 1) * SLOT_BYTES)) this.trim(words[ENTRIES] - 1);
       const { f64 } = this.slots;
-      // If no slot has been given back, the entries fill the first slots.
+      // If the free stack is empty, the entries occupy exactly the first slots, so the next unused slot is
+      // `words[ENTRIES]`.
       const slot = words[FREE] === 0 ? words[ENTRIES] : words[FREE_SLOTS + --words[FREE]];
       f64[slot * SLOT_DOUBLES] = this.nextId[0]++;
       f64[slot * SLOT_DOUBLES + 1] = Math.floor(unixMs / 1000);
@@ -139,7 +143,7 @@ export class SlowLog {
     text(client.addr.slice(0, 160));
     text(client.name.slice(0, 256));
     for (let i = 0; i < args.count; i++) {
-      // The note of the argument's other bytes, and that of the other arguments, must fit behind it.
+      // Leave space after this argument for two truncation markers: "more bytes" and "more arguments".
       const room = end - at - 2 * NOTE_BYTES;
       if (room <= 0 || (i === maxArguments - 1 && args.count > maxArguments)) {
         text(`... (${args.count - i} more arguments)`);
@@ -191,7 +195,7 @@ export class SlowLog {
     return { id: f64[d], unixSeconds: f64[d + 1], micros: f64[d + 2], args, addr, name };
   }
 
-  /** Drops all entries. The ids do not start again. */
+  /** Removes all entries. Entry ids are not reset. */
   reset(): void {
     underWordLock(this.words, LOCK, () => this.trim(0));
   }

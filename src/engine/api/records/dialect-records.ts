@@ -1,7 +1,7 @@
 /**
- * Gives the records of the replication stream the form of its dialect (src/storage/keyspace/rdb/dialects.ts). A record
- * that the dialect lacks is replaced by what its servers understand of it, and by wrapped records with the rest
- * (wrapped-records.ts), which only Skein replicas run.
+ * Converts records to the dialect of the replication stream (src/storage/keyspace/rdb/dialects.ts). A record that the
+ * dialect does not support is replaced by records that the dialect's servers understand, plus wrapped records
+ * (wrapped-records.ts) for the remainder, which only Skein replicas execute.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -15,11 +15,11 @@ import { StreamId } from '../../../storage/types/streams/stream-id.ts';
 import type { StagedRecords } from './staged-records.ts';
 import { WRAP_PREFIX } from './wrapped-records.ts';
 
-/** The last staged record, and what is needed to replace it. */
+/** The state needed to rewrite the last staged record. */
 interface Rewrite {
   readonly staged: StagedRecords;
   readonly db: number;
-  /** It has the record's key, with the change. */
+  /** The keyspace that contains the record's key, with the change already applied. */
   readonly ks: Keyspace;
   readonly dialect: Dialect;
 }
@@ -35,25 +35,25 @@ const args = new Args();
 const entryId = new StreamId();
 const inner = new ReplyWriter(1024);
 
-/** Has the records with this name wrapped in every dialect (CommandSpec.isWrapped). */
+/** Registers a record name that must be wrapped in every dialect (CommandSpec.isWrapped). */
 export function addWrappedRecord(name: string): void {
   NAMES.add(name.toUpperCase());
 }
 
-/** Returns true if records with this name can need another form. */
+/** Returns true if a record with this upper-case name may need conversion to the dialect. */
 export function mayBeForeign(name: string): boolean {
   return NAMES.has(name);
 }
 
 /**
- * Returns true if argument `arg` of a record is a payload of RESTORE that Redis 7.0 can read. Such a record keeps its
- * form in every dialect.
+ * Returns true if argument `arg` of a record is a RESTORE payload that Redis 7.0 can read. Such a record needs no
+ * conversion in any dialect.
  */
 export function isStockPayload(name: string, arg: number, firstByte: number): boolean {
   return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
 }
 
-/** Gives the last staged record the form of the dialect. Its command has made the change in `ks`. */
+/** Converts the last staged record to the dialect. The record's change must already have been applied in `ks`. */
 export function putInDialect(staged: StagedRecords, ks: Keyspace, dialect: Dialect): void {
   const last = staged.count - 1;
   reader.read(staged.out.buf, staged.startOf(last), staged.out.pos, args);
@@ -94,8 +94,8 @@ function findKey(ks: Keyspace, db: number): number {
 
 /**
  * Splits HSETEX key [PXAT ms | KEEPTTL] FIELDS count field value … into HSET, which removes the expiry times of the
- * fields, and HPEXPIREAT, which sets them again. Redis 7.4 has no HSETEX, and this way the change feed shows the same
- * records in every dialect.
+ * fields, and HPEXPIREAT, which sets them again. Redis 7.4 does not support HSETEX, and splitting it unconditionally
+ * gives the change feed the same records in every dialect.
  */
 function splitHsetex({ staged, db, ks, dialect }: Rewrite): void {
   takeOut(staged);
@@ -121,7 +121,9 @@ function splitHsetex({ staged, db, ks, dialect }: Rewrite): void {
   }
 }
 
-/** Returns the arguments of HSETEX that name fields with an expiry time, grouped by that time. */
+/**
+ * Groups the HSETEX fields that have an expiry time by that time. Returns a map from expiry time to argument indexes.
+ */
 function fieldsByExpiry(ks: Keyspace, db: number, first: number): Map<number, number[]> {
   const h = findKey(ks, db);
   const { hashes } = ks.values;
@@ -136,18 +138,22 @@ function fieldsByExpiry(ks: Keyspace, db: number, first: number): Map<number, nu
   return found;
 }
 
-/** Redis rejects XIDMPRECORD key producer id entry-id, also from its master, if the entry has been deleted. */
+/**
+ * Wraps the record XIDMPRECORD key producer id entry-id if the stream entry has been deleted, because Redis rejects the
+ * command in that case, even from its master.
+ */
 function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
   entryId.parse(args.buf, args.starts[ENTRY_ID], args.ends[ENTRY_ID], false);
   if (ks.values.streams.find(ks.structure(findKey(ks, db)), entryId)) return;
   putWrapped(staged, db, staged.pop());
-  // Without an XADD before it, the record stands for a repetition. The replica has that id already, and loses nothing.
+  // Without a preceding XADD, the record comes from a duplicate request. The replica already has that id and loses
+  // nothing by ignoring the record, so do not count it as wrapped.
   if (staged.count === 1) staged.wrapped = 0;
 }
 
 /**
- * Gives RESTORE key ms payload REPLACE … a payload of the dialect. If that lacks data, the record as it was follows,
- * wrapped.
+ * Re-encodes the payload of RESTORE key ms payload REPLACE … in the dialect. If that encoding loses data, the original
+ * record is appended in wrapped form.
  */
 function splitRestore({ staged, db, ks, dialect }: Rewrite): void {
   const rdbType = args.buf[args.starts[PAYLOAD]];

@@ -1,7 +1,7 @@
 /**
- * Keeps records of keys whose durability rule is `none` out of the journal (rule "durability by key"). A record that
- * names keys of both kinds is split where that is easy (DEL, MSET). Otherwise the values that its journalled keys have
- * at the end of the command are recorded instead.
+ * Keeps the records of keys whose durability rule is `none` out of the journal (rule "durability by key"). A record
+ * with both journalled and unjournalled keys is split if its arguments are per key (DEL, MSET). Otherwise it is
+ * replaced by records of the values that its journalled keys have at the end of the command.
  *
  * Invariant 1: a record that reaches the journal neither names nor reads a key that is not journalled.
  */
@@ -15,9 +15,9 @@ import type { RecordWriter } from './record-sink.ts';
 import { type RecordStart, recordValue } from './value-record.ts';
 
 const FIRST_BYTES = 4096;
-/** The record of a value has at most this many bytes besides key and value. */
+/** An upper bound on the size of a value record, excluding the key and the value. */
 const RECORD_OVERHEAD_BYTES = 128;
-/** How many keys of a record are journalled. */
+/** Whether all, none or some of a record's keys are journalled. */
 const KEPT = { all: 0, nothing: 1, some: 2 } as const;
 
 /** A key whose value is recorded when the command has ended. */
@@ -27,16 +27,22 @@ interface LateRecord {
   key: Buffer;
 }
 
-/** Returns true if entry `h` would be journalled in database `db`. Leaves its key in the registers of `ks`. */
+/**
+ * Returns true if entry `h` would be journalled in database `db`. Loads the entry's key into `ks.kBuf`, `ks.kStart` and
+ * `ks.kEnd`.
+ */
 function isJournalled(ctx: Operation, ks: Keyspace, db: number, h: number): boolean {
   ks.key(h);
   return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
 }
 
-/** A RecordWriter in front of the journals. It copies the arguments, and decides when a record has its last one. */
+/**
+ * A RecordWriter that filters records before they reach the journals. It buffers a record's arguments, and forwards,
+ * splits or drops the record once the last argument has been written.
+ */
 export class DurabilityFilter implements RecordWriter {
   private readonly commands: CommandDirectory;
-  /** The journals. */
+  /** The destination of the records that pass the filter: the journals. */
   private readonly to: RecordStart;
   private ctx!: Operation;
   /** The record that the handler is writing. */
@@ -125,7 +131,10 @@ export class DurabilityFilter implements RecordWriter {
     for (const i of kept) to.arg(args.buf, args.starts[i], args.ends[i]);
   }
 
-  /** Returns true if the running command must not be its own record. Its journalled keys are then recorded later. */
+  /**
+   * Returns true if the running command must not be recorded verbatim because some of its keys are not journalled. The
+   * values of its journalled keys are then recorded by `endCommand`.
+   */
   replaces(ctx: Operation, command: CommandInfo): boolean {
     this.ctx = ctx;
     const { args, db } = ctx;
@@ -143,8 +152,8 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /**
-   * Works like `replaces` for MOVE and COPY to another database. The value of the destination must be looked up and
-   * recorded there.
+   * Like `replaces`, for MOVE and COPY to another database, whose destination key must be looked up and recorded in
+   * database `target`.
    */
   private replacesMove(arg: number, args: Args, ks: Keyspace, db: number, target: number): boolean {
     const isNone = (where: number, i: number): boolean =>
@@ -157,8 +166,8 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /**
-   * Records two databases anew after SWAPDB has exchanged them. Their rules differ, so the journal lacks some of their
-   * keys and has others that it must not have.
+   * Re-records the full contents of two databases after SWAPDB has exchanged them. Their durability rules differ, so
+   * the journal is missing some of their keys and contains others that must not be journalled.
    */
   recordDatabases(ctx: Operation, ks: Keyspace, a: number, b: number): void {
     for (const db of [a, b]) {
@@ -172,7 +181,7 @@ export class DurabilityFilter implements RecordWriter {
     }
   }
 
-  /** The replay of FLUSHDB also removes the definitions, which SWAPDB has kept. */
+  /** Re-records the stored definitions, because replaying FLUSHDB removes them although SWAPDB kept them. */
   private recordDefinitions(ctx: Operation, ks: Keyspace): void {
     const store = ctx.scripting?.store;
     store?.sync();
@@ -186,7 +195,7 @@ export class DurabilityFilter implements RecordWriter {
 
   /** Estimates the bytes that `recordDatabases` will write. Call it before the databases are exchanged. */
   swapBytes(ctx: Operation, ks: Keyspace, a: number, b: number): number {
-    // A word of a record has more bytes around it than one of a stored definition.
+    // The factor 3 allows for the framing of each argument, which is larger in a record than in a stored definition.
     let bytes = ks.shard === 0 ? 3 * (ctx.scripting?.store.definitionBytes ?? 0) : 0;
     for (const db of [a, b]) {
       ks.forEach(db, (h) => {
@@ -214,7 +223,8 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   private recordKeyLater(ks: Keyspace, db: number, args: Args, arg: number): void {
-    // The write has begun, so a refusal by `args.bytes` would end the process.
+    // Copy the key directly instead of using `args.bytes`, which can throw. The write has already begun, so an
+    // exception would terminate the process.
     const key = Buffer.from(args.buf.subarray(args.starts[arg], args.ends[arg]));
     if (!this.late.some((one) => one.db === db && one.key.equals(key))) this.late.push({ ks, db, key });
   }

@@ -1,9 +1,9 @@
 /**
- * Removes expired keys and hash fields, and journals the deletion (rule "expired keys stay gone"). Lookups and shard
- * maintenance use it.
+ * Removes expired keys and hash fields, and journals the deletion (rule "expired keys stay gone"). Used by lookups and
+ * by shard maintenance.
  *
- * A removal is whole and has its record, so it leaves `arena.mutations` as it was: a handler that throws after its
- * look-up has made no half change (rule "half a change ends the process").
+ * A removal is complete in itself and has its own record, so it restores `arena.mutations`. A handler that throws after
+ * a lookup is therefore not considered to have made a partial change (rule "half a change ends the process").
  */
 
 import { GENERIC_EVENT, HASH_EVENT, LIFE_EVENT } from '../../../storage/keyspace/key-events.ts';
@@ -12,13 +12,16 @@ import { PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { RecordingOperation } from './records.ts';
 
-/** The states in which keys do not expire, or in which their master removes them. */
+/**
+ * The server states in which reads must not remove expired keys, either because expiry is suspended or because the
+ * master removes them.
+ */
 const KEEPING_BITS = WAIT_BITS | STATE.replica;
-/** Fields that one call removes. */
+/** Scratch list of the fields that the current `removeExpiredFields` call removes. */
 const expiredFields: number[] = [];
 /**
- * A record of expired fields ends behind the name that takes it over this length, so it fits into what a command
- * reserves in the journal.
+ * An HDEL record of expired fields stops after the field name that takes its total over this length, so that the record
+ * fits into the journal space that a command reserves.
  */
 const MAX_NAME_BYTES = 64 * 1024;
 
@@ -26,15 +29,17 @@ const MAX_NAME_BYTES = 64 * 1024;
 function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
   ctx.hasMetExpiry = true;
   if (!ctx.leads(ks.shard) || ks.arena.isReadOnly) return false;
-  // Commands that write have waited for the journal at the gate, and need the key removed.
+  // Write commands may always remove the key: they have already waited for journal capacity at the gate, and they need
+  // the key to be gone.
   if (ctx.writes) return true;
   if (ctx.process !== null && (ctx.process[PROCESS.state] & KEEPING_BITS) !== 0) return false;
   return !ctx.isHidden(ks, h) && !ctx.records.isBehind(ks.shard, ctx.monotonicMs);
 }
 
 /**
- * Removes the expired entry `h`. Returns false if it stays for now, because a command that only reads may not wait for
- * a full journal or for the end of CLIENT PAUSE. The caller treats it as absent in both cases.
+ * Removes the expired entry `h` and returns true. Returns false if the removal is postponed, for example because a
+ * read-only command must not wait for a full journal or for the end of CLIENT PAUSE. In both cases the caller treats
+ * the key as absent.
  */
 export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: number, h: number): boolean {
   if (!mayRemove(ctx, ks, h)) return false;
@@ -54,8 +59,8 @@ export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: numb
 }
 
 /**
- * Removes up to `max` expired fields from the hash of entry `h`, which must have some, and the key if no field is left.
- * Returns the number of removed fields, or 0 if they stay for now, as a key does in `removeExpiredKey`.
+ * Removes up to `max` expired fields from the hash in entry `h`, which must contain at least one, and removes the key
+ * if no field remains. Returns the number of fields removed, or 0 if the removal is postponed as in `removeExpiredKey`.
  */
 export function removeExpiredFields(ctx: RecordingOperation, ks: Keyspace, db: number, h: number, max: number): number {
   if (!mayRemove(ctx, ks, h)) return 0;

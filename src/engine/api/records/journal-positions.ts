@@ -1,4 +1,4 @@
-/** Helpers for flat lists of pairs, each a shard and a position in its journal. */
+/** Helpers for journal positions stored as flat arrays: [shard, position, shard, position, …]. */
 import type { Journal } from '../../../storage/journal/journal.ts';
 
 /** Returns the end positions of these journals. Shards without a journal are left out. */

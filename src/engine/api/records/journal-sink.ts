@@ -1,9 +1,9 @@
 /**
- * Writes records to the journals of their shards. A record that concerns all shards is written to each journal, and
- * means that shard there.
+ * Writes records to the journals of their shards. A record that applies to all shards is written to every journal, and
+ * each copy applies only to that journal's shard.
  *
  * Invariant 1: the records of an operation become visible together, after all of them are written
- *              (rule "closed records").
+ * (rule "closed records").
  */
 
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
@@ -18,11 +18,11 @@ import { FanOut } from './records.ts';
 /** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */
 export class JournalSink extends RecordSink {
   private readonly journals: readonly Journal[];
-  /** Journals that have records of this operation; the first `openCount`. */
+  /** The journals that contain records of the current operation. Only the first `openCount` elements are valid. */
   private readonly open: Journal[] = [];
   private openCount = 0;
   private readonly openShards = new ShardSet();
-  /** Journals that hold blocks for a long record of this operation. */
+  /** The journals that have reserved blocks for a long record of the current operation. */
   private readonly holding: Journal[] = [];
   private readonly filter: DurabilityFilter;
   private readonly fanOut = new FanOut();
@@ -86,7 +86,8 @@ export class JournalSink extends RecordSink {
     this.openShards.add(journal.shard);
     this.open[this.openCount++] = journal;
     journal.begin(ctx.monotonicMs);
-    // Recovery keeps whole batches. MULTI is only for Redis's tools, which cannot keep several files consistent.
+    // Write MULTI only if there is a single journal. Skein's recovery does not need it, because it keeps or drops whole
+    // batches. It is for Redis's tools, which cannot keep several files consistent anyway.
     if (ctx.isBatch && this.journals.length === 1 && !journal.feedsKeeper) journal.transactionOpen();
   }
 

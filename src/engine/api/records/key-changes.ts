@@ -1,33 +1,39 @@
 /**
- * Collects the keys that the running operation changes, and enters them into the change tables when it publishes its
- * records (rule "replies wait for their keys"). One object per thread.
+ * Collects the keys that the running operation changes, and adds them to the journals' change tables when the operation
+ * publishes its records (rule "replies wait for their keys"). There is one instance per thread.
  *
- * Invariant 1: if an operation has records in a shard and has named no key there, they count as a change of all keys of
- *              the shard.
+ * Invariant 1: if an operation has records in a shard but has reported no key there, the records count as a change to
+ * all keys of that shard.
  */
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';
 
 /**
- * An operation that changes more keys of a shard counts as a change of all of them. This bounds memory and the time
- * under the latch.
+ * An operation that changes more than this many keys of a shard is treated as changing all of the shard's keys. This
+ * bounds memory and the time under the latch.
  */
 export const MAX_NAMED_KEYS = 1024;
 const ALL_KEYS = MAX_NAMED_KEYS + 1;
 
 /** The hashes of the keys that the running operation has changed, by shard. */
 export class KeyChanges {
-  /** Some policy can hold replies. If it is false by mistake, replies only wait longer. */
+  /**
+   * True if some sync policy can delay replies, so changes are tracked per key. A stale false is safe: replies just
+   * wait longer.
+   */
   isOn = false;
-  /** A counter that changes with each call of `addKey` and `addAll`. */
+  /** A wrapping counter that is incremented by each call of `addKey` and `addAll`. */
   additions = 0;
-  /** A shard of the last publication, and the position behind its records there. */
+  /**
+   * The shard most recently added to a change table, and the journal position after the operation's records in that
+   * shard.
+   */
   lastShard = 0;
   lastEnd = 0;
-  /** The hashes of each shard's keys, and their number or ALL_KEYS. */
+  /** Per shard: the hashes of the changed keys, and (in `counts`) their number or ALL_KEYS. */
   private readonly hashes: (Int32Array | null)[];
   private readonly counts: Int32Array;
-  /** Shards whose count is not 0; the first `shardCount`. */
+  /** The shards whose count is not 0. Only the first `shardCount` elements are valid. */
   private readonly shards: Int32Array;
   private shardCount = 0;
   private readonly starts: Float64Array;
@@ -57,8 +63,9 @@ export class KeyChanges {
   }
 
   /**
-   * Calls publishTransaction and enters the keys. `isRuled` means that a durability rule can hold replies in shards of
-   * every policy.
+   * Publishes the records with publishTransaction, then adds the changed keys to the change tables of the journals
+   * whose policy is `always`. If `isRuled` is true, a durability rule can delay replies in any shard, so all change
+   * tables are updated.
    */
   publish(journals: readonly Journal[], count: number, isRuled: boolean): void {
     const { starts } = this;
@@ -78,7 +85,7 @@ export class KeyChanges {
     else for (let i = 0; i < count; i++) changes.setKey(this.hashes[shard]![i]);
   }
 
-  /** Forgets the keys when the operation has ended. */
+  /** Clears the collected keys at the end of the operation. */
   clear(): void {
     while (this.shardCount > 0) this.counts[this.shards[--this.shardCount]] = 0;
   }

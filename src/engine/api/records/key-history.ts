@@ -1,11 +1,11 @@
 /**
- * The history of a key: a stream in its slot, with an entry for each change. The id is the time of the change, and the
- * fields tell what the key was before it. So the value at a moment is in the first entry behind that moment, or in the
- * key itself.
+ * Key histories. The history of a key is a stream in the same slot, with one entry per change. The entry id is the time
+ * of the change, and the fields describe the key before the change. The value at a given time is therefore in the first
+ * entry after that time, or in the key itself if there is no such entry.
  *
- *   type      as TYPE replies; `unknown`: the value was too large to keep
- *   value     a string, or what DUMP replies
- *   expires   as PEXPIRETIME replies
+ *   type      as returned by TYPE; `unknown` if the value was too large to keep
+ *   value     a string, or the DUMP payload
+ *   expires   as returned by PEXPIRETIME
  *
  * The stream is ordinary data: its records are part of the operation that changes the key.
  */
@@ -26,19 +26,19 @@ import { STREAM_LAST_ID, TRIM } from '../../../storage/types/streams/stream-valu
 import type { Operation } from './operation.ts';
 import type { RecordingOperation } from './records.ts';
 
-/** Each change copies the whole value under the latch. Larger values are not kept. */
+/** Size limits for values stored in a history, because each change copies the whole value under the latch. */
 const MAX_BYTES = 1 << 20;
 const MAX_ELEMENTS = 10_000;
 const ELEMENTS_PER_STEP = 16;
 const SLACK_BYTES = 512 * 1024;
 const FIELDS = 3;
 /**
- * Histories begin anew when the clock is set back by more. A smaller step blurs their times, as a failover between two
- * clocks does.
+ * Histories are restarted if the clock is set back by more than this. A smaller step only makes their timestamps
+ * imprecise, as does a failover between servers with different clocks.
  */
 export const MAX_HISTORY_BLUR_MS = 5000;
 
-/** What a key was before a change. `value` is latin1. */
+/** The state of a key before a change. `value` is a byte string (latin1). */
 export interface OldValue {
   readonly type: string;
   readonly value: string;
@@ -59,12 +59,15 @@ export interface HistoryEntry {
 const id = new StreamId();
 const otherId = new StreamId();
 /**
- * The histories have their own writers, not those of rdb-payload.ts: a key can expire in a command that is using a
- * payload.
+ * Histories use their own RDB writers instead of those in rdb-payload.ts, because a key can expire during a command
+ * that is still using a payload.
  */
 const writers = new WeakMap<Keyspace, RdbValueWriter>();
 
-/** Returns the value of entry `h`, or NO_KEY if `h` is 0. Changes no register of the keyspace. */
+/**
+ * Captures the value of entry `h`, or returns NO_KEY if `h` is 0. Does not overwrite the keyspace's output fields
+ * (`kBuf`, `vBuf` and so on).
+ */
 export function oldValueOf(ks: Keyspace, h: number): OldValue {
   if (h === 0) return NO_KEY;
   if (!writers.has(ks)) writers.set(ks, new RdbValueWriter(new LiveView(ks.arena), new RdbWriter()));
@@ -95,7 +98,10 @@ function fieldsOf(ctx: RecordingOperation, { ks, name }: HistoryEntry, root: num
   return ks.reserve(bytes) && ctx.records.hasCapacity(ks.shard, bytes, true) ? fields : null;
 }
 
-/** Adds an entry, and removes those that are too old. The stream expires with its last entry. */
+/**
+ * Appends an entry to a key's history and trims entries older than the retention time. The stream is set to expire
+ * together with its last entry.
+ */
 export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void {
   const { ks, db, name, keepMs } = entry;
   const { streams } = ks.values;
@@ -122,8 +128,8 @@ export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void
 }
 
 /**
- * Returns true if the history in entry `h` was written before the shard's time was set back, at a time that has not
- * come again yet.
+ * Returns true if the history in entry `h` is from before the shard's clock was set back, and its last timestamp is
+ * still in the future.
  */
 function isOutdated(ctx: Operation, ks: Keyspace, h: number): boolean {
   const f64 = ctx.headerTimes[ks.shard];
@@ -140,7 +146,10 @@ function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, 
   ks.remove(db, h);
 }
 
-/** Sets `id` for the next entry. Returns false if a client has used up the ids. */
+/**
+ * Sets the module variable `id` to the id of the next entry. Returns false if no greater id exists, because a client
+ * has added the maximum id.
+ */
 function chooseId(ks: Keyspace, root: number, nowMs: number): boolean {
   id.setMs(nowMs);
   if (root === 0) return true;
@@ -162,7 +171,7 @@ function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: numb
   expire.argNumber(ks.expiryOf(h));
 }
 
-/** Returns what a key was at the end of millisecond `atMs`, or null if it has not changed since. */
+/** Returns the state of a key at the end of millisecond `atMs`, or null if the key has not changed since then. */
 export function valueInHistory(ctx: Operation, ks: Keyspace, db: number, key: Buffer, atMs: number): OldValue | null {
   const name = historyKey(key, 0, key.length);
   if (name.length > MAX_KEY_BYTES) return NOT_KEPT;

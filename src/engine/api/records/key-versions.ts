@@ -1,6 +1,6 @@
 /**
- * Notes the changes of one CommandContext for OBJECT VERSION, snapshots of connections and histories
- * (rule "versions miss no change"). Nothing is noted before one of them is first used. Runs under the latches.
+ * Tracks the changes made through one CommandContext, for OBJECT VERSION, CLIENT SNAPSHOT and key histories
+ * (rule "versions miss no change"). Tracking is off until one of these is first used. Runs under the latches.
  */
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { historyKey, isHistoryKey } from '../../../storage/keyspace/own-keys.ts';
@@ -29,7 +29,9 @@ export class KeyVersions {
     this.process = process;
   }
 
-  /** Switches versioning on: from now on every command that gets a latch of this operation notes its changes. */
+  /**
+   * Enables versioning. Every command that subsequently acquires one of this operation's latches tracks its changes.
+   */
   switchOn(): void {
     if (this.process[PROCESS.versioning] === 0) Atomics.store(this.process, PROCESS.versioning, 1);
   }
@@ -45,19 +47,23 @@ export class KeyVersions {
   }
 
   /**
-   * True if changes add to histories here. Records of a journal, a master or a leader bring their histories with them.
+   * True if this context must add history entries for its changes. False for records from a journal, a master or a
+   * leader, which already include the history updates.
    */
   get writesHistory(): boolean {
     return this.rules !== null && !this.ctx.isRecord;
   }
 
-  /** Returns true if the key is a history or has one. */
+  /** Returns true if the key is a history stream, or if a history rule applies to it. */
   belongsToHistory(db: number, buf: Buffer, start: number, end: number): boolean {
     const { rules } = this;
     return rules !== null && (isHistoryKey(buf, start, end) || rules.keepMs(db, buf, start, end) > 0);
   }
 
-  /** Notes that entry `h` is about to expire or to change without a command. */
+  /**
+   * Records that entry `h` is about to expire or to be changed by something other than a command: updates its version
+   * and queues a history entry.
+   */
   markEntry(ks: Keyspace, db: number, h: number): void {
     if (this.process[PROCESS.versioning] === 0) return;
     this.shards[ks.shard].markKey(ks.hashOf(h));
@@ -67,8 +73,8 @@ export class KeyVersions {
   }
 
   /**
-   * Returns the entry that a key's history gets if the key changes now, or null if it has no history. `writesHistory`
-   * must be true.
+   * Builds the history entry to store if the key changes now, or returns null if no history rule applies to the key.
+   * Requires `writesHistory` to be true.
    */
   entryFor(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number): HistoryEntry | null {
     const keepMs = this.rules!.keepMs(db, buf, start, end);
@@ -82,7 +88,10 @@ export class KeyVersions {
     };
   }
 
-  /** Keeps an entry for later. It is added when the command has ended, because a handler may be using the stream. */
+  /**
+   * Queues a history entry, unless one is already queued for the key. It is added to the stream only after the command
+   * finishes, because the handler may be using that stream.
+   */
   keep(entry: HistoryEntry | null): void {
     if (entry === null) return;
     const id = `${entry.db} ${entry.name.toString('latin1')}`;

@@ -13,10 +13,13 @@ import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 
 const FIRST_BYTES = 4096;
-/** A larger buffer is replaced after the operation. */
+/**
+ * `clear` frees the key buffer if it is larger than KEPT_BYTES, and the arrays if they have more than KEPT_KEYS
+ * elements.
+ */
 const KEPT_BYTES = 1 << 20;
 const KEPT_KEYS = 1 << 16;
-/** A longer key is stored once if it changes several times in a row. */
+/** Consecutive entries for the same key share one copy of its bytes if the key is at least this long. */
 const MIN_SHARED_BYTES = 64;
 
 /** A list in parallel arrays, of which the first `count` elements are valid. A key may be in it more than once. */

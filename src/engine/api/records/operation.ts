@@ -1,6 +1,6 @@
 /**
- * The running operation, as the parts that CommandContext is made of see it. CommandContext implements it, and
- * describes the members. It is valid only while the latches of `held` are taken.
+ * The view of the running operation that CommandContext's components use. CommandContext implements it and documents
+ * the members. It is valid only while the latches of the shards in `held` are held.
  */
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -10,7 +10,7 @@ import type { DurabilityRules } from '../rules/durability-rules.ts';
 import type { KeyChanges } from './key-changes.ts';
 
 export interface Operation {
-  // ---- its shards
+  // ---- shards
   readonly spaces: readonly Keyspace[];
   readonly held: Int32Array;
   readonly heldCount: number;
@@ -18,7 +18,7 @@ export interface Operation {
   mayUse(shard: number): boolean;
   leads(shard: number): boolean;
 
-  // ---- its time
+  // ---- time
   readonly nowMs: number;
   readonly monotonicMs: number;
 
@@ -37,7 +37,7 @@ export interface Operation {
   isExpired(ks: Keyspace, h: number): boolean;
   isHidden(ks: Keyspace, h: number): boolean;
 
-  // ---- its surroundings
+  // ---- environment
   readonly process: Int32Array | null;
   readonly counters: Float64Array;
   readonly listening: number;

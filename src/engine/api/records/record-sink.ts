@@ -17,7 +17,7 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Operation } from './operation.ts';
 
-/** Gets the arguments of one record, in order. It must copy the bytes. */
+/** Receives the arguments of one record, in order. Implementations must copy the bytes. */
 export interface RecordWriter {
   arg(buf: Buffer, start: number, end: number): void;
   argText(latin1: string): void;
@@ -39,7 +39,7 @@ export abstract class RecordSink {
    */
   abstract publish(ctx: Operation): boolean;
 
-  /** Drops the records of an operation that was undone, such as a script that starts again. */
+  /** Discards the records of an operation that was rolled back, such as a script that is restarted. */
   abstract discard(): void;
 
   /**
@@ -57,28 +57,34 @@ export abstract class RecordSink {
     return this.wants(0) ? this.start(ctx, ctx.spaces[0], db, argc) : NO_WRITER;
   }
 
-  /** Takes the running command as its own record. It uses one shard, and does the same in every replay. */
+  /** Records the running command verbatim. The command uses a single shard and is deterministic on replay. */
   takeCommand(ctx: Operation, command: CommandInfo): void {
     writeCommand(this.start(ctx, ctx.spaces[ctx.held[0]], ctx.db, ctx.args.count), command, ctx.args);
   }
 
-  /** Returns true if what `swapped` will record for this shard fits. It is called before SWAPDB changes anything. */
+  /**
+   * Returns true if there is capacity for the records that `swapped` will write for this shard. Called before SWAPDB
+   * changes anything.
+   */
   hasCapacityForSwap(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): boolean {
     return true;
   }
 
   /**
-   * Runs when SWAPDB is recorded and has exchanged databases `a` and `b` of this shard. A sink that leaves out keys
-   * corrects its copy.
+   * Called after SWAPDB has been recorded and has exchanged databases `a` and `b` of this shard. A sink that omits some
+   * keys must correct its copy of the data here.
    */
   swapped(_ctx: Operation, _ks: Keyspace, _a: number, _b: number): void {}
 
-  /** Runs when a command has ended, but only while durability rules exist. The operation may have more commands. */
+  /**
+   * Called after each command, but only while durability rules are configured. More commands of the same operation may
+   * follow.
+   */
   endCommand(_ctx: Operation): void {}
 
   /**
-   * Returns true if the sink is too slow, so that writes to this shard must wait. It is also called without latches.
-   * The time is monotonic.
+   * Returns true if the sink has fallen behind, so that writes to this shard must wait (backpressure). May be called
+   * without latches. `nowMs` is monotonic time.
    */
   isBehind(_shard: number, _nowMs: number): boolean {
     return false;
@@ -90,24 +96,32 @@ export abstract class RecordSink {
    */
   catchUp(_shard: number): void {}
 
-  /** Lets the sink get the memory for bytes [start, end) of a long record that will come later. The latch is held. */
+  /**
+   * Lets the sink commit memory in advance for bytes [start, end) of an upcoming long record. The shard's latch is
+   * held.
+   */
   prepare(_shard: number, _start: number, _end: number): void {}
 
   /**
-   * Returns true if records of `bytes` bytes fit. It is called before a command's first change. With `isEstimate` the
-   * records may become longer.
+   * Returns true if the sink has capacity for `bytes` bytes of records. Called before a command's first change. If
+   * `isEstimate` is true, the records may turn out to be longer.
    */
   hasCapacity(_shard: number, _bytes: number, _isEstimate: boolean): boolean {
     return true;
   }
 
-  /** After `hasCapacity` has failed: true if the records exceed a limit of this sink, false if memory is short. */
+  /**
+   * Explains a failed `hasCapacity`: returns true if the records exceed a limit of this sink, and false if memory ran
+   * out.
+   */
   isFull(_shard: number): boolean {
     return false;
   }
 }
 
-/** Writes a command with its original name, because clients may have used another (rename-command). */
+/**
+ * Writes a command under its original name, because the client may have called it by a different name (rename-command).
+ */
 export function writeCommand(to: RecordWriter, command: CommandInfo, args: Args): void {
   to.arg(command.ownName, 0, command.ownName.length);
   for (let i = 1; i < args.count; i++) to.arg(args.buf, args.starts[i], args.ends[i]);

@@ -19,7 +19,10 @@ export class FanOut implements RecordWriter {
     if (writer !== NO_WRITER) this.writers.push(writer);
   }
 
-  /** The writer to use: the only one itself, which is faster, or this object for several. */
+  /**
+   * The writer to use: this object if there are several writers; otherwise the single writer itself, which is faster,
+   * or NO_WRITER.
+   */
   get writer(): RecordWriter {
     const { writers } = this;
     return writers.length > 1 ? this : (writers[0] ?? NO_WRITER);
@@ -42,7 +45,7 @@ export class FanOut implements RecordWriter {
   }
 }
 
-/** The sinks of one CommandContext. The methods are those of RecordSink. */
+/** Forwards each RecordSink call to all sinks of one CommandContext. See RecordSink for the methods. */
 export class Records {
   readonly stream: StreamSink | null;
   private sinks: readonly RecordSink[];
@@ -64,7 +67,7 @@ export class Records {
     this.sinks = isStreaming ? this.withStream : this.withoutStream;
   }
 
-  /** The running operation writes to the replication stream. */
+  /** True if the running operation writes to the replication stream. */
   get isStreaming(): boolean {
     return this.sinks !== this.withoutStream;
   }
@@ -130,7 +133,10 @@ export class Records {
     for (const sink of this.sinks) sink.catchUp(shard);
   }
 
-  /** Prepares all sinks, including the stream of a replica: that takes no records, but gets the master's command. */
+  /**
+   * Prepares all sinks, including the replication stream on a replica: that stream accepts no records, but does receive
+   * the master's command.
+   */
   prepare(shard: number, start: number, end: number): void {
     for (const sink of this.withStream) sink.prepare(shard, start, end);
   }
@@ -145,9 +151,7 @@ export class Records {
   }
 }
 
-/**
- * An operation in which the server changes keys by its own decision: expiry, histories. CommandContext implements it.
- */
+/** An operation in which the server itself can change keys, for expiry and histories. CommandContext implements it. */
 export interface RecordingOperation extends Operation {
   readonly records: Records;
   hasMetExpiry: boolean;

@@ -6,12 +6,12 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 
 const LINE_END = Buffer.from('\r\n');
 const FIRST_BYTES = 16 * 1024;
-/** After an operation with more records, their list is freed. */
+/** `clear` frees the per-record arrays after an operation with more records than this. */
 const KEPT_RECORDS = 1024;
 
 /**
- * The records of the running operation, as frames one after the other, before they go to the replication stream. They
- * are numbered from 0, until `clear`.
+ * Buffers the records of the running operation as consecutive RESP frames until they are appended to the replication
+ * stream. Records are numbered from 0, and `clear` resets the numbering.
  */
 export class StagedRecords {
   readonly out = new ReplyWriter(FIRST_BYTES);
@@ -20,22 +20,25 @@ export class StagedRecords {
   wrapped = 0;
   private databases: number[] = [];
   private starts: number[] = [];
-  /** Bytes that are not copied, and where they belong in `out`. */
+  /** Arguments that are referenced instead of copied, each with the offset in `out` at which it belongs. */
   private borrowed: { at: number; bytes: Buffer }[] = [];
 
-  /** Begins a record. The caller writes its frame. */
+  /** Starts a record in database `db`. The caller writes the record's RESP frame to the returned writer. */
   start(db: number): ReplyWriter {
     this.databases[this.count] = db;
     this.starts[this.count++] = this.out.pos;
     return this.out;
   }
 
-  /** Makes space for `bytes` more. Returns false if the system has no memory for that. */
+  /** Reserves buffer space for `bytes` more bytes. Returns false if the allocation fails. */
   reserve(bytes: number): boolean {
     return isGranted(() => this.out.reserve(bytes));
   }
 
-  /** Adds an argument without copying it. It must not change, and its record cannot be read from `out`. */
+  /**
+   * Adds an argument by reference, without copying it. The bytes must not change afterwards, and the record can no
+   * longer be parsed from `out`.
+   */
   borrow(bytes: Buffer): void {
     const { out } = this;
     const header = Buffer.from(`$${bytes.length}\r\n`);
@@ -62,7 +65,9 @@ export class StagedRecords {
     return this.databases[record];
   }
 
-  /** Returns where a record begins in `out`, or for `count`, where the last one ends. */
+  /**
+   * Returns the offset in `out` at which a record starts. For `record === count`, returns the end of the last record.
+   */
   startOf(record: number): number {
     return record < this.count ? this.starts[record] : this.out.pos;
   }

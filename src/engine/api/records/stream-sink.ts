@@ -13,9 +13,12 @@ import { StagedRecords } from './staged-records.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
-/** A longer argument goes to the stream from its own buffer, if possible. */
+/**
+ * Arguments longer than this are written to the replication stream directly from their own buffer if possible, without
+ * a staged copy.
+ */
 const COPIED_BYTES = 2 ** 20;
-/** The system is not asked for a buffer that holds this much. */
+/** Up to this many staged bytes, `hasCapacity` does not check the available system memory. */
 const MAX_UNASKED_BYTES = 4 * 2 ** 20;
 
 /**
@@ -23,11 +26,14 @@ const MAX_UNASKED_BYTES = 4 * 2 ** 20;
  * `publish`.
  */
 export class StreamSink extends RecordSink implements RecordWriter {
-  /** A script has turned replication off for its next commands (redis.set_repl). */
+  /** True while a script has disabled replication for its subsequent commands (redis.set_repl). */
   isMuted = false;
   private readonly log: StreamLog;
   private readonly staged = new StagedRecords();
-  /** The command that is the only record of its operation. Its frame goes to the stream without a staged copy. */
+  /**
+   * The arguments of a command that is the only record of its operation. Its frame is written to the replication stream
+   * without a staged copy.
+   */
   private only: Args | null = null;
   // These fields describe the record that is being written.
   private ks: Keyspace | null = null;
@@ -42,7 +48,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
   }
 
   /**
-   * Returns false while it is muted, and on a replica, which passes on what its master has sent and not its own
+   * Returns false while the sink is muted, and on a replica, which forwards its master's stream instead of its own
    * records.
    */
   override wants(): boolean {
@@ -68,12 +74,15 @@ export class StreamSink extends RecordSink implements RecordWriter {
       writeCommand(this, command, args);
       return;
     }
-    // EXEC and scripts, where no command may block, reuse their arguments before they publish.
+    // Skip the staged copy only outside EXEC and scripts (where `mayBlock` is false), because those reuse the argument
+    // buffer before they publish.
     if (ctx.mayBlock && this.staged.count === 0 && !ctx.owesHistory) this.only = args;
     else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
   }
 
-  /** Stages a record that concerns no key, such as PUBLISH: `name`, and the arguments from `first` on. */
+  /**
+   * Stages a record without keys, such as PUBLISH. It consists of `name` and the arguments from index `first` onwards.
+   */
   takeKeyless(db: number, name: string, args: Args, first: number): void {
     const out = this.staged.start(db);
     out.array(1 + args.count - first);
@@ -93,7 +102,8 @@ export class StreamSink extends RecordSink implements RecordWriter {
       log.select(ctx.db);
       log.put(only.buf, only.frameStart, only.frameEnd);
     } else if (log.isRecording) {
-      // Keys that a read or the maintenance has found expired have nothing to do with each other.
+      // Use MULTI/EXEC only for writes and batches. The deletions of expired keys by a read or by maintenance are
+      // independent of each other.
       this.putStaged(this.staged.count > 1 && (ctx.writes || ctx.isBatch));
     }
     log.commit();
@@ -122,10 +132,14 @@ export class StreamSink extends RecordSink implements RecordWriter {
     this.log.touchPages(start, end);
   }
 
-  /** The log overwrites its oldest bytes, so only the staged records can lack memory. */
+  /**
+   * Checks only the memory for staging the records, because the stream log itself never fills up: it overwrites its
+   * oldest bytes.
+   */
   override hasCapacity(_shard: number, bytes: number, isEstimate: boolean): boolean {
     if (this.staged.out.pos + bytes <= MAX_UNASKED_BYTES || !this.wants()) return true;
-    // A single command is often not staged at all, but those of EXEC and scripts always are.
+    // Reserve the staging buffer only for EXEC and scripts, whose records are always staged. A single command is often
+    // not staged at all.
     return isEstimate ? this.staged.reserve(bytes) : hasRoomForBuffers(2 * bytes);
   }
 
@@ -142,8 +156,8 @@ export class StreamSink extends RecordSink implements RecordWriter {
   }
 
   /**
-   * Returns true if an argument need not be copied. A record that may need another form is read again, so all its bytes
-   * must be staged.
+   * Returns true if an argument can be staged by reference. A record that may need dialect conversion is parsed again,
+   * so all its bytes must be copied.
    */
   private mayBorrow(buf: Buffer, start: number): boolean {
     if (this.mayBeForeign && isStockPayload(this.name, this.written, buf[start])) this.mayBeForeign = false;

@@ -9,7 +9,7 @@ import type { Operation } from './operation.ts';
 import type { RecordWriter } from './record-sink.ts';
 import { NO_WRITER } from './record-sink.ts';
 
-/** Starts the record: Records, or a journal. */
+/** A destination for records: Records, or a journal. */
 export interface RecordStart {
   start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
 }

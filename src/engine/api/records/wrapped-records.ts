@@ -1,7 +1,7 @@
 /**
- * Records that the dialect of the stream lacks travel to replicas as `PING <argument>`. The argument is WRAP_PREFIX and
- * the frame of the record. A foreign replica ignores the PING; a Skein replica runs the record. Both count the same
- * bytes, so they have the same offsets.
+ * Records that the replication stream's dialect does not support are sent to replicas as `PING <argument>`, where the
+ * argument is WRAP_PREFIX followed by the record's RESP frame. A Redis or Valkey replica ignores the PING, and a Skein
+ * replica executes the record. Both count the same bytes, so their replication offsets agree.
  */
 import type { Args } from '../../../resp/args.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';

@@ -1,7 +1,7 @@
 /**
- * Durability by key or database: the setting durability-rule (rule "durability by key"). The first rule that matches a
- * key decides its policy. Without a match, the key has the policy of its shard. Objects never change. Each thread
- * parses the setting again when PROCESS.durabilityRules changes.
+ * Durability per key or database: the durability-rule setting (rule "durability by key"). The first rule that matches a
+ * key determines its policy; a key that matches no rule has the policy of its shard. Instances are immutable. Each
+ * thread parses the setting again when PROCESS.durabilityRules changes.
  */
 
 import { POLICY, type Policy } from '../../../storage/journal/journal-memory.ts';
@@ -39,11 +39,12 @@ export class DurabilityRules {
 
   /** Returns the policy of key buf[start, end) in database `db`. `usual` is the policy of its shard. */
   policyOf(db: number, buf: Uint8Array, start: number, end: number, usual: Policy): Policy {
-    // A marker must be in the journal if any key of its slot is.
+    // A slot marker must be journalled if any key of its slot is, so rules do not apply to it.
     if (this.hasNone && isMarkerKey(buf, start, end)) return usual;
     for (const { keys, policy } of this.rules) {
       if (!keys.matches(db, buf, start, end)) continue;
-      // If the changes of a CLIENT ONCE request outlived its session, a repetition would run it again.
+      // Ignore `none` for session keys: if the changes of a CLIENT ONCE request survived a restart but its session did
+      // not, a retry would run the request again.
       if (policy !== POLICY.none || !isSessionKey(buf, start, end)) return policy;
     }
     return usual;

@@ -1,4 +1,4 @@
-/** Which keys have a history: the setting history-rule. Objects never change. */
+/** The history-rule setting, which selects the keys that have a history. Instances are immutable. */
 import { parseDuration } from '../../../config/settings-codec-rules.ts';
 import { isHistoryKey, isSessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';
@@ -10,11 +10,14 @@ interface Rule {
   readonly text: string;
   readonly keys: KeyMatcher;
   readonly keepMs: number;
-  /** The unix ms when CONFIG SET added it, or 0 if the server started with it. */
+  /** The time at which CONFIG SET added the rule, in Unix ms, or 0 if it was configured at startup. */
   readonly sinceMs: number;
 }
 
-/** Puts the rules of the setting in force, under all latches. */
+/**
+ * Applies a new history-rule value. Unchanged rules keep their start time, and new rules start at `nowMs`. The caller
+ * must hold all shard latches.
+ */
 export function setHistoryRules(process: Int32Array, setting: string, nowMs: number): void {
   const old = new HistoryRules(rulesText(process, HISTORY_RULES)).rules;
   const rules = (setting.match(/[^ ]+ [^ ]+/g) ?? []).map(
@@ -24,11 +27,11 @@ export function setHistoryRules(process: Int32Array, setting: string, nowMs: num
   if (rules.length > 0) Atomics.store(process, PROCESS.versioning, 1);
 }
 
-/** The parsed rules. If several match a key, the longest duration counts. */
+/** The parsed history rules. If several rules match a key, the longest duration applies. */
 export class HistoryRules {
   readonly rules: readonly Rule[];
 
-  /** `text` has the pattern, duration and start time of each rule. */
+  /** `text` contains the pattern, duration and start time of each rule, separated by spaces. */
   constructor(text: string) {
     this.rules = Array.from(text.matchAll(/([^ ]+) ([^ ]+) (\d+)/g), ([, pattern, duration, since]) => ({
       text: `${pattern} ${duration}`,
@@ -38,7 +41,9 @@ export class HistoryRules {
     }));
   }
 
-  /** Returns for how many ms earlier values of the key buf[start, end) are kept, or 0 if it has no history. */
+  /**
+   * Returns the retention time in ms for previous values of the key buf[start, end), or 0 if the key has no history.
+   */
   keepMs(db: number, buf: Buffer, start: number, end: number): number {
     let longest = 0;
     for (const { keys, keepMs } of this.rules)
@@ -46,10 +51,13 @@ export class HistoryRules {
     return longest === 0 || isHistoryKey(buf, start, end) || isSessionKey(buf, start, end) ? 0 : longest;
   }
 
-  /** Tells whether the history of a key reaches back to `atMs`. `setBackToMs` is the shard's word of that name. */
+  /**
+   * Returns true if the history of a key extends back to `atMs`. `setBackToMs` is the shard's SHARD_F64.setBackToMs.
+   */
   reaches(db: number, key: Buffer, atMs: number, nowMs: number, setBackToMs: number): boolean {
     return this.rules.some(({ keys, keepMs, sinceMs }) => {
-      // A rule that seems to begin in the future was set before the clock went back.
+      // A rule whose start time is in the future was set before the clock was set back, so treat it as starting at
+      // `setBackToMs`.
       const beganMs = setBackToMs !== 0 && sinceMs > nowMs ? setBackToMs : Math.max(sinceMs, setBackToMs);
       return atMs >= beganMs && atMs >= nowMs - keepMs && keys.matches(db, key, 0, key.length);
     });

@@ -1,17 +1,17 @@
 /**
- * Limits of memory for some keys: the setting memory-rule. A key belongs to the first rule that matches it. Objects
- * never change. Each thread parses the setting again when PROCESS.memoryRules changes.
+ * Memory limits for groups of keys: the memory-rule setting. A key belongs to the first rule that matches it. Instances
+ * are immutable. Each thread parses the setting again when PROCESS.memoryRules changes.
  */
 import type { KeyRules } from '../../../storage/keyspace/key-accounts.ts';
 import { KeyMatcher } from '../../../storage/keyspace/patterns/key-matcher.ts';
 
-/** The policy name by which a rule uses the policy of maxmemory. */
+/** The placeholder policy name of a rule that follows the maxmemory-policy setting. */
 export const GENERAL_POLICY = 'maxmemory-policy';
 
 export interface MemoryRule {
   readonly name: string;
   readonly keys: KeyMatcher;
-  /** The limit in bytes. With 0 there is none, and the rule only protects its keys. */
+  /** The limit in bytes. 0 means no limit; such a rule only serves to protect its keys from eviction. */
   readonly maxBytes: number;
   /** A value of maxmemory-policy, or GENERAL_POLICY. */
   readonly policy: string;

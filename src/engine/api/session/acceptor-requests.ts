@@ -1,4 +1,4 @@
-/** What commands ask of the main thread. */
+/** The requests that commands send to the acceptor (the main thread). */
 
 /** Each feature adds the union of its requests here, under its own name, by declaration merging. */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
@@ -12,12 +12,12 @@ export interface Asker {
   session: number;
 }
 
-/** Stands for the session in a request whose reply nobody awaits. */
+/** The session id used in a request when no client waits for the reply. */
 export const NO_SESSION = 0;
 
 /**
- * What commands ask the acceptor with `ServerControl.ask`. The client waits for the reply of the handler
- * (src/server/main/acceptor-messages.ts).
+ * The core's requests to the acceptor, sent with `ServerControl.ask`. The client waits for the reply from the request's
+ * handler (src/server/main/acceptor-messages.ts).
  */
 export type CoreRequest =
   /** Runs DEBUG RELOAD, or DEBUG LOADAOF if `loadsAof` is true. */
@@ -27,19 +27,22 @@ export type CoreRequest =
   | { kind: 'save'; how: SaveHow }
   /** CONFIG SET has changed port, tls-port or bind. */
   | { kind: 'listen' }
-  /** CONFIG SET has changed `workers`, and perhaps what `listen` follows. */
+  /** CONFIG SET has changed the number of workers, and possibly also the settings that `listen` covers. */
   | { kind: 'resize' }
   /** Runs DEBUG MOVE-SHARD. */
   | { kind: 'move-shard'; shard: number; to: number }
-  /** Shuts the server down. It gets a reply only if the shutdown is refused. */
+  /** Shuts the server down. A reply is sent only if the shutdown fails. */
   | { kind: 'shutdown'; request: ShutdownRequest }
   /**
-   * Runs CLIENT PAUSE until monotonic ms `endMs`; 0 ends the pause. It gets its reply when the change is in force on
-   * all threads.
+   * Runs CLIENT PAUSE until monotonic time `endMs`; 0 ends the pause. The reply is sent once the change has taken
+   * effect in all threads.
    */
   | { kind: 'pause'; endMs: number; all: boolean }
   | { kind: 'abort-shutdown' }
-  /** ACL SETUSER has changed a user. The reply comes when no client receives messages that its user may not have. */
+  /**
+   * ACL SETUSER has changed a user. The reply is sent once no client can still receive messages that its user is not
+   * permitted to see.
+   */
   | { kind: 'users-changed' };
 
 /** The options of SHUTDOWN. If `save` is null, the save points decide. */
@@ -49,5 +52,5 @@ export interface ShutdownRequest {
   force: boolean;
 }
 
-/** The command that asks: SAVE, BGSAVE, BGSAVE SCHEDULE, BGSAVE CANCEL or BGREWRITEAOF. */
+/** The command that made the request: SAVE, BGSAVE, BGSAVE SCHEDULE, BGSAVE CANCEL or BGREWRITEAOF. */
 export type SaveHow = 'save' | 'bgsave' | 'schedule' | 'cancel' | 'rewrite';

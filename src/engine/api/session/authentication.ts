@@ -6,8 +6,8 @@ import type { Session } from './session.ts';
 export const WRONG_PASSWORD = 'WRONGPASS invalid username-password pair or user is disabled.';
 
 /**
- * Returns false if the name or password is wrong; the session then stays as it was. `object` is the command that ACL
- * LOG shows for the failure.
+ * Authenticates the session as user `name`. Returns false and leaves the session unchanged if the user is unknown or
+ * disabled, or the password is wrong. `object` is the command name that ACL LOG shows for the failure.
  */
 export function authenticate(session: Session, name: string, password: Uint8Array, object: string): boolean {
   const user = session.server.users.find(name);
@@ -19,7 +19,7 @@ export function authenticate(session: Session, name: string, password: Uint8Arra
   return true;
 }
 
-/** Makes the session that of a user whose identity the caller has checked. */
+/** Marks the session as authenticated as `user`. The caller must already have verified the client's identity. */
 export function logIn(session: Session, user: User): void {
   session.authenticated = true;
   session.user = user;

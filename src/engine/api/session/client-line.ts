@@ -20,16 +20,19 @@ const FLAG_LETTERS: readonly [flag: number, letter: string][] = [
   [CLIENT_FLAG.noTouch, 'T'],
 ];
 
-/** All letters that Redis and Valkey have. */
+/** All client flag letters that Redis and Valkey define. */
 export const KNOWN_FLAG_LETTERS = 'NOSMPxbtRBAUurdieTIEc';
 
-/** What a client has told with CLIENT CAPA, as letters. */
+/** The capabilities that a client has announced with CLIENT CAPA, as letters. `all` lists every known letter. */
 export const CAPABILITY_LETTERS = {
   all: 'r',
   of: (info: ClientInfo): string => ((info.flags & CLIENT_FLAG.takesRedirects) !== 0 ? 'r' : ''),
 };
 
-/** Returns true if a connection is of this type. One with subscriptions is not normal, but pubsub. */
+/**
+ * Returns true if a connection is of the given client type. A connection with subscriptions is of type pubsub, not
+ * normal.
+ */
 export function isOfType(info: ClientInfo, type: string): boolean {
   if ((info.flags & CLIENT_FLAG.replica) !== 0) return type === 'replica' || type === 'slave';
   if ((info.flags & CLIENT_FLAG.master) !== 0) return type === 'master' || type === 'primary';
@@ -51,8 +54,8 @@ function wholeSeconds(fromMs: number, toMs: number): number {
 }
 
 /**
- * Returns one line of CLIENT LIST, without its line end. Fields for parts that Skein does not have, such as a fixed
- * reply buffer, are 0.
+ * Formats one line of CLIENT LIST, without the trailing newline. Fields that do not apply to Skein, such as the size of
+ * the static reply buffer, are 0.
  */
 export function clientLine(info: ClientInfo, commands: CommandDirectory, nowMs: number): string {
   const capabilities = CAPABILITY_LETTERS.of(info);

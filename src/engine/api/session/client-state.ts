@@ -1,28 +1,30 @@
 /**
- * What a feature keeps for one client. A feature creates it on first use, with `Session.addState`; most clients have
- * none.
+ * Per-client state of a feature. A feature creates it on first use with `Session.addState`, so most clients have none.
  */
 
 /** Each feature adds the type of its state here, under its own name, by declaration merging. */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface ClientStates {}
 
-/** The connection asks only these members. The defaults are those of a state that does not matter to it. */
+/**
+ * The base class of per-client feature state. The connection uses only these members. The default implementations have
+ * no effect on the connection.
+ */
 export abstract class ClientState {
   /**
-   * True while another node answers commands of this client. Those replies need the client to read, so its input is
-   * read meanwhile.
+   * True while this client's commands are proxied to another node. The client has to read those replies, so the
+   * connection keeps reading the client's input in the meantime.
    */
   get isProxied(): boolean {
     return false;
   }
 
-  /** True while replies of another node are missing. No other reply may overtake them. */
+  /** True while replies from another node are outstanding. No later reply may be sent before them. */
   get isBusy(): boolean {
     return false;
   }
 
-  /** True if one of those commands may block. */
+  /** True if one of the proxied commands may block. */
   get isBlocked(): boolean {
     return false;
   }
@@ -37,28 +39,31 @@ export abstract class ClientState {
     return false;
   }
 
-  /** True if the connection may move to another worker now. Only fields with plain values travel with it. */
+  /**
+   * True if the connection may move to another worker now. Only fields with plain values are transferred with the
+   * connection.
+   */
   get canMove(): boolean {
     return true;
   }
 
-  /** True if the next command would run as that of a new connection does. */
+  /** True if the state has no effect on the next command, which would run as on a new connection. */
   get isClean(): boolean {
     return true;
   }
 
-  /** The error that the client gets before it is closed for its output limit, or null. */
+  /** The error to send to the client before it is disconnected for exceeding its output limit, or null. */
   get outputLimitError(): string | null {
     return null;
   }
 
-  /** Sends a last error after the missing replies. It is called only while `isBusy`. */
+  /** Sends a final error after the outstanding replies. Called only while `isBusy` is true. */
   failLast(_error: string): void {}
 
   /** Runs when output has been sent to the client. */
   onOutputSent(): void {}
 
-  /** Runs when the client's watches end. */
+  /** Called when the client stops watching its keys (WATCH). */
   endWatch(): void {}
 
   /** Runs on the RESET command. */

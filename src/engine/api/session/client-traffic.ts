@@ -1,36 +1,46 @@
 /**
- * What one connection has run lately: how much, and on which shards. src/server/main moves connections by it.
+ * Statistics on a connection's recent load: how much time it used, and on which shards. src/server/main uses them to
+ * move connections between workers.
  */
 
-/** Commands that one estimate needs. */
+/** The minimum number of commands for one estimate. */
 const SAMPLE_COMMANDS = 32;
-/** A shard is the home of a connection if it has this share of its commands, in this many estimates in a row. */
+/**
+ * A shard becomes a connection's home if it receives at least HOME_SHARE of the connection's commands in HOME_ESTIMATES
+ * consecutive estimates.
+ */
 const HOME_SHARE = 0.75;
 const HOME_ESTIMATES = 3;
 export const NO_HOME = -1;
 
 /**
- * Finds a connection's *home*, the shard that it uses most. Several estimates in a row must agree. It is no worker, so
- * that it is known at once where the connection belongs when a new worker gets that shard.
+ * Determines a connection's *home*, the shard that it uses most. Several consecutive estimates must agree. The home is
+ * a shard rather than a worker, so that the right worker for the connection is known immediately when that shard
+ * changes owner.
  */
 export class ClientTraffic {
-  /** The time that its batches have taken since the last report. */
+  /** The time spent on the connection's batches since the last report, in ms. */
   busyMs = 0;
-  /** The shard that may be the home. Counting for one candidate needs neither a table nor a branch. */
+  /**
+   * The current candidate for the home shard. Counting hits for a single candidate needs neither a table nor a branch.
+   */
   private candidate = NO_HOME;
   private hits = 0;
   private commands = 0;
   private lastShard = NO_HOME;
   private streak = 0;
 
-  /** Notes that the connection has run `commands` on this shard. */
+  /** Records that the connection ran `commands` commands on this shard. */
   record(shard: number, commands: number): void {
     this.hits += commands * +(shard === this.candidate);
     this.commands += commands;
     this.lastShard = shard;
   }
 
-  /** The home by the estimates so far, or NO_HOME. A connection that moves takes it along. */
+  /**
+   * The home shard according to the estimates so far, or NO_HOME. It is carried over when the connection moves to
+   * another worker.
+   */
   get home(): number {
     return this.streak >= HOME_ESTIMATES ? this.candidate : NO_HOME;
   }
@@ -40,7 +50,7 @@ export class ClientTraffic {
     this.streak = shard === NO_HOME ? 0 : HOME_ESTIMATES;
   }
 
-  /** Makes the next estimate, and returns `home`. It is called periodically. */
+  /** Updates the estimate if enough commands have run, and returns `home`. Called periodically. */
   estimateHome(): number {
     if (this.commands >= SAMPLE_COMMANDS) {
       this.streak = this.hits >= this.commands * HOME_SHARE ? this.streak + 1 : 0;

@@ -1,9 +1,9 @@
 /**
- * HOTKEYS: which keys take most time or traffic. While it is on, every command is timed and reported here
- * (src/engine/dispatch/load-samples.ts). From `SAMPLE 256` on, the commands that are timed anyway are enough, and the
- * totals are estimates.
+ * HOTKEYS: finds the keys that use the most execution time or network traffic. While tracking is on, every command is
+ * timed and reported here (src/engine/dispatch/load-samples.ts). With `SAMPLE 256` or higher, the commands that are
+ * timed anyway suffice, and the totals are estimates.
  *
- * Invariant: after a change of `control`, the epoch of the settings changes, so that all workers call refresh().
+ * Invariant: every change of `control` advances the settings epoch, so that all workers call refresh().
  */
 
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -22,7 +22,9 @@ const NONE = 0;
 const TRACKING = 1;
 const STOPPED = 2;
 
-/** Where the totals of the sampled commands begin, and those of the commands in the chosen slots. */
+/**
+ * Offsets within a worker's totals: SAMPLED for the sampled commands, CHOSEN for the commands in the selected slots.
+ */
 const SAMPLED = 2;
 const CHOSEN = 4;
 
@@ -36,7 +38,10 @@ export function requestBytes({ count, starts, ends }: Args): number {
   return bytes;
 }
 
-/** Returns true if HOTKEYS is tracking with a ratio that needs every call. `control` views HotKeysMemory.control. */
+/**
+ * Returns true if HOTKEYS is tracking with a sample ratio that requires timing every call. `control` is a view of
+ * HotKeysMemory.control.
+ */
 export function tracksEveryCall(control: Float64Array): boolean {
   return control[CONTROL.state] === TRACKING && control[CONTROL.ratio] < SAMPLE_EVERY;
 }
@@ -50,7 +55,7 @@ export interface HotKeysOptions {
   ratio: number;
   /** How long to track. Infinity means until HOTKEYS STOP. */
   durationMs: number;
-  /** Has a 1 for each slot whose commands are tracked. Null means all. */
+  /** A flag per hash slot: 1 if commands in that slot are tracked. Null tracks all slots. */
   slots: Uint8Array | null;
 }
 
@@ -65,7 +70,10 @@ export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffi
   /** The total time of all commands with keys. */
   micros: number;
   netBytes: number;
-  /** The same for the commands in the chosen slots, and for those of them that were sampled. */
+  /**
+   * Time and traffic totals of the commands in the selected slots (`chosen…`), and of the sampled subset of those
+   * commands (`sampled…`).
+   */
   chosenMicros: number;
   chosenNetBytes: number;
   sampledMicros: number;
@@ -78,7 +86,7 @@ export interface HotKeysReport extends Pick<HotKeysOptions, 'byTime' | 'byTraffi
 export class HotKeys {
   /** True if every command must be timed and reported. */
   isActive = false;
-  /** True if it gets only the commands that are timed anyway. */
+  /** True if tracking is on but uses only the commands that are timed anyway. */
   takesSamples = false;
   private readonly control: Float64Array;
   private readonly totals: Float64Array;
@@ -177,7 +185,7 @@ export class HotKeys {
     };
   }
 
-  /** Counts a command that represents `calls` calls. */
+  /** Records one execution of a command. If calls are sampled, it stands for `calls` calls. */
   add(command: CommandInfo, args: Args, micros: number, netBytes: number, calls: number): void {
     if (!this.isTracking) return;
     const { totals, own } = this;

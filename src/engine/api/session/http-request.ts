@@ -1,6 +1,7 @@
 /**
- * Protects against web pages that make a browser send an HTTP request with commands in its body to a port of the
- * browser's machine. The first lines of the request end the connection, before any command in the body runs.
+ * Protects against cross-protocol scripting, in which a web page makes a browser send an HTTP request with commands in
+ * its body to a local port. The connection is closed on the first lines of the request, before any command in the body
+ * runs.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -18,7 +19,10 @@ export function isHttpRequest(args: Args): boolean {
   return HTTP_WORDS.some((word) => args.equalsIgnoreCase(0, word));
 }
 
-/** Closes the connection without a reply. No further command of it runs. */
+/**
+ * Closes the connection without a reply and without running its remaining commands. Logs a security warning, at most
+ * once a minute.
+ */
 export function turnAway(session: Session): void {
   session.closeAfterReply = true;
   session.replyMode = REPLY_MODE.off;

@@ -1,7 +1,7 @@
 /**
  * The interface of interactive transactions (src/engine/dispatch/atomic/interactive-transaction.ts). Their commands are
- * not queued: the client chooses each command after it has seen the previous reply. The server serves nobody else
- * meanwhile, so only the clients of the program around an embedded server may use them.
+ * not queued: the client chooses each command after seeing the previous reply. All other clients are blocked in the
+ * meantime, so only the host program of an embedded server may use them.
  */
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -18,18 +18,21 @@ export interface OpenTransaction {
   /** The reason why the transaction can no longer commit, or null. */
   readonly abortReason: string | null;
   /**
-   * Runs a command in database `db`. If `abortReason` is set afterwards, `reply` is not valid. `known` saves the lookup
-   * of the name, and must be what that would find.
+   * Runs a command in database `db`. If `abortReason` is set afterwards, `reply` is not valid. `known` optionally
+   * supplies the command, to skip the lookup by name; it must be the command that the lookup would return.
    */
   call(args: Args, db: number, known?: CommandInfo | null): void;
-  /** Makes the transaction roll back when its body returns. Later calls do nothing. */
+  /** Marks the transaction to be rolled back when its body returns. Afterwards, `call` and `abort` have no effect. */
   abort(reason: string): void;
 }
 
 /** Runs inside EXEC, under the latches of all shards. Returns true to commit, and false to roll back. */
 export type TransactionBody = (transaction: OpenTransaction) => boolean;
 
-/** Returns true if all effects of the command can be rolled back, and this thread writes its reply. */
+/**
+ * Returns true if the command is allowed in an interactive transaction: all its effects can be rolled back, and its
+ * reply is written by this thread.
+ */
 export function runsInTransaction({ isScript, flagBits, spec }: CommandInfo): boolean {
   return isScript || ((flagBits & (FLAG.noscript | FLAG.admin)) === 0 && spec.movesKeys !== true);
 }

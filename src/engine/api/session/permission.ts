@@ -15,14 +15,14 @@ import { FLAG, type KeySpec } from '../spec/spec.ts';
 import type { Session } from './session.ts';
 
 /**
- * What is not allowed. `unnamedKeys` are those that a command reads although its arguments do not name them, as SORT BY
- * does.
+ * The reasons for a denial. `unnamedKeys` refers to keys that a command reads although they are not among its
+ * arguments, as with SORT BY.
  */
 export const DENIED = { database: 1, command: 2, key: 3, channel: 4, unnamedKeys: 5 } as const;
 
 /**
- * The result of `findDenial` if everything is allowed. Other results have one of DENIED, and the index of the argument
- * that is not allowed.
+ * The result of `findDenial` if the command is allowed. Any other result encodes a DENIED reason and the index of the
+ * denied argument (see `deniedPart` and `deniedArgument`).
  */
 export const ALLOWED = 0;
 const PER_REASON = 2 ** 32;
@@ -35,17 +35,17 @@ export function deniedPart(denial: number): number {
 }
 
 /**
- * Returns the index of the refused key, channel or database in a result of `findDenial`. It is 0 for a database that no
- * argument names.
+ * Returns the argument index of the denied key, channel or database in a result of `findDenial`. Returns 0 for a
+ * database that is not named by an argument.
  */
 export function deniedArgument(denial: number): number {
   return denial % PER_REASON;
 }
 
-/** The catalogs, by the command list of a table, which its copies share. */
+/** Cache of catalogs, keyed by a command table's `byId` array, which copies of the table share. */
 const catalogs = new WeakMap<CommandDirectory['byId'], CommandCatalog>();
 
-/** Returns the names that ACL rules can use. */
+/** Returns the cached catalog of the commands and categories that ACL rules can name. */
 export function aclCatalog({ byId }: CommandDirectory): CommandCatalog {
   let catalog = catalogs.get(byId);
   if (catalog === undefined) {
@@ -56,8 +56,9 @@ export function aclCatalog({ byId }: CommandDirectory): CommandCatalog {
 }
 
 /**
- * Returns ALLOWED, or what is denied. If several selectors refuse the command, the result is that of the one which
- * allows most of it, as in Redis. `db` is the database that is selected when the command runs.
+ * Checks a command against the user's ACL. Returns ALLOWED or an encoded denial. If all selectors deny the command,
+ * returns the denial of the selector that got furthest through the checks, as in Redis. `db` is the database that is
+ * selected when the command runs.
  */
 export function findDenial(user: User, command: CommandInfo, args: Args, db: number): number {
   const { selectors } = user;
@@ -70,17 +71,14 @@ export function findDenial(user: User, command: CommandInfo, args: Args, db: num
   return closest;
 }
 
-/**
- * Returns true if the user may run the command. Every path on which a command can run asks this function or
- * `findDenial`.
- */
+/** Returns true if the user may run the command. Every execution path must call this function or `findDenial`. */
 export function mayRun(user: User, command: CommandInfo, args: Args, db: number): boolean {
   return user.isUnrestricted || findDenial(user, command, args, db) === ALLOWED;
 }
 
 /**
- * Returns true if one selector allows both the command and the bits `use` of KEY_USE for all keys that have one of the
- * prefixes.
+ * Returns true if a single selector both allows the command and grants the KEY_USE mask `use` on all keys that start
+ * with any of the prefixes.
  */
 export function mayUsePrefixes(
   user: User,
@@ -97,8 +95,8 @@ export function mayUsePrefixes(
 }
 
 /**
- * Works like `findDenial` for ACL DRYRUN and redis.acl_check_cmd. As in Redis, they judge only the keys that the
- * arguments name.
+ * Like `findDenial`, for ACL DRYRUN and redis.acl_check_cmd. As in Redis, only the keys named in the arguments are
+ * checked.
  */
 export function findDryRunDenial(user: User, command: CommandInfo, args: Args, db: number): number {
   const denial = user.isUnrestricted ? ALLOWED : findDenial(user, command, args, db);
@@ -117,9 +115,10 @@ function selectorDenial(user: User, selector: Selector, command: CommandInfo, ar
   const database = databases.isComplete ? -1 : deniedDatabase(databases, command, args, db);
   if (database >= 0) return DENIED.database * PER_REASON + database;
   if (!allowsCommand(selector, command, args)) return DENIED.command * PER_REASON;
-  // Some derived keys need all databases.
+  // Check the keys even with allkeys if the databases are restricted, because some derived keys require access to all
+  // databases.
   const checksKeys = !selector.allowsAllKeys || !databases.isComplete;
-  // A hidden subcommand (DEBUG OBJECT) has no keys of its own in Redis.
+  // Skip hidden subcommands (such as DEBUG OBJECT), because Redis defines no keys for them.
   if (checksKeys && command.spec.keys.length > 0 && command.aclId === command.id) {
     const key = deniedKey(user, selector, command, args);
     if (key > 0) return DENIED.key * PER_REASON + key;
@@ -132,8 +131,8 @@ function selectorDenial(user: User, selector: Selector, command: CommandInfo, ar
 }
 
 /**
- * Returns the index of the argument that names a database that is not allowed, 0 if no argument names it, or -1 if all
- * are allowed.
+ * Checks the databases that the command uses. Returns -1 if all are allowed. Otherwise returns the index of the
+ * argument that names the denied database, or 0 if no argument names it.
  */
 function deniedDatabase(databases: DatabaseSet, { spec, categoryBits }: CommandInfo, args: Args, db: number): number {
   if (spec.databases === 'all') return 0;
@@ -160,8 +159,8 @@ function isRealKey({ flags }: KeySpec): boolean {
 }
 
 /**
- * Returns the database that a client has after this command, if it had `db` before. It tells where the later commands
- * of a transaction will run.
+ * Returns the database that will be selected after this command, given that `db` was selected before it. Used to
+ * predict the database of the later commands in a transaction.
  */
 export function databaseAfter({ server }: Session, command: CommandInfo, args: Args, db: number): number {
   if (command.fullName !== 'select' || server.placement?.splitsBySlot) return db;
@@ -169,7 +168,7 @@ export function databaseAfter({ server }: Session, command: CommandInfo, args: A
   return chosen >= 0 && chosen < server.databases ? chosen : db;
 }
 
-/** Returns the database in which the client's next command will run, be it at once or in EXEC. */
+/** Returns the database in which the client's next command will run, whether immediately or later in EXEC. */
 export function nextDatabase({ multi, db }: Session): number {
   return multi === null || multi.db < 0 ? db : multi.db;
 }
@@ -187,7 +186,8 @@ function allowsCommand(selector: Selector, command: CommandInfo, args: Args): bo
 function deniedKey(user: User, selector: Selector, command: CommandInfo, args: Args): number {
   const { spec, firstKey, onlyKeyUse } = command;
   if (onlyKeyUse >= 0) return isKeyAllowed(user, selector, args, firstKey, onlyKeyUse) ? 0 : firstKey;
-  // The specs of MIGRATE also name arguments that are not keys.
+  // Incomplete key specs (MIGRATE) can also match arguments that are not keys, so check only the keys that `findKeys`
+  // reports.
   if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
     return deniedUnspecified(user, selector, command, args);
   const variable = spec.keyUse?.(args);
@@ -198,7 +198,7 @@ function deniedKey(user: User, selector: Selector, command: CommandInfo, args: A
     if (own.flags.includes('not_key')) continue;
     const use = keyUseOf(variable ?? own.flags);
     const count = specPositions(own, args, positions, 0);
-    // The command will not run: it replies with the error.
+    // Deny nothing if the key arguments are malformed: the command will fail with its own error without running.
     if (count === INVALID_KEYS) return 0;
     for (let i = 0; i < count && denied === 0; i++)
       if (!isKeyAllowed(user, selector, args, positions[i], use)) denied = positions[i];
@@ -206,7 +206,10 @@ function deniedKey(user: User, selector: Selector, command: CommandInfo, args: A
   return denied !== 0 || spec.findKeys === undefined ? denied : deniedUnspecified(user, selector, command, args);
 }
 
-/** Checks the keys that the specs do not find. */
+/**
+ * Checks the keys that `findKeys` reports, including those that the key specs miss. Returns the index of the first
+ * denied key, or 0.
+ */
 function deniedUnspecified(user: User, selector: Selector, command: CommandInfo, args: Args): number {
   const keys = keysWithSpecs(command, args) ?? [];
   return keys.find(({ at, spec }) => !isKeyAllowed(user, selector, args, at, keyUseOf(spec.flags)))?.at ?? 0;
@@ -225,7 +228,8 @@ function deniedChannel(selector: Selector, { spec }: CommandInfo, args: Args): n
 }
 
 /**
- * Returns why the command is refused. With `args` the text also names the key, channel or database, as ACL DRYRUN does.
+ * Formats the message for a denial. If `args` is given, the message also names the denied key, channel or database, as
+ * in ACL DRYRUN.
  */
 export function denialText(user: User, command: CommandInfo, denial: number, args: Args | null): string {
   const part = deniedPart(denial);

@@ -1,10 +1,10 @@
 /**
  * Decides which commands, shards and keys this node may serve when it shares the data with other nodes. A process has
- * at most one implementation, so V8 can inline the calls. A single server has none; the defaults below say how it
- * behaves.
+ * at most one implementation, so V8 can inline the calls. A standalone server has no placement; the default methods
+ * below describe its behaviour.
  *
- * A verdict holds while the state word stays the same (rule "decide under the latch"). In all methods, `bits` is that
- * word.
+ * A verdict remains valid as long as the state word is unchanged (rule "decide under the latch"). In all methods,
+ * `bits` is the state word.
  */
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -12,24 +12,24 @@ import type { CommandInfo } from '../spec/command-info.ts';
 import type { Session } from './session.ts';
 import { type AdmissionResult, type CONFIRM, type DispatchResult, type RETRY, RUN } from './verdict.ts';
 
-/** The slots whose keys were all on this node at one moment. */
+/** The set of slots whose keys were all stored on this node at a given point in time. */
 export interface LocalSlots {
   hasAllKeys(slot: number): boolean;
 }
 
 /**
- * Connects a reader of the replication stream with the node that has the stream. That node's bytes go to the client
- * unchanged.
+ * A tunnel from a client that reads the replication stream to the node that produces the stream. That node's bytes are
+ * forwarded to the client unchanged.
  */
 export interface StreamTunnel {
   /**
-   * Sends a command that has no reply, or an empty line if there are no words. It is dropped if the other node does not
-   * read.
+   * Sends a command that has no reply, or an empty line if `words` is empty. The command is dropped if the other node
+   * is not reading.
    */
   send(words: readonly string[]): void;
-  /** Goes on after output of the client has left. */
+  /** Resumes forwarding after the client's pending output has been sent. */
   continue(): void;
-  /** Closes the client if the other node is lost. Call it periodically, and not during a batch. */
+  /** Closes the client if the connection to the other node is lost. Call it periodically, but not during a batch. */
   check(): void;
   close(): void;
 }
@@ -42,8 +42,9 @@ export abstract class Placement {
   // ---- requests
 
   /**
-   * Sees each command first, also one that MULTI will queue. `command` is null if it is unknown. Returns RUN, BUSY or
-   * CONFIRM (both make it wait), REDIRECT, or, if it has taken the command over, ANSWERED, PARKED or LATER.
+   * Called first for every command, including a command that MULTI will queue. `command` is null if it is unknown.
+   * Returns RUN; BUSY or CONFIRM, which both make the command wait; REDIRECT; or ANSWERED, PARKED or LATER if the
+   * placement has handled the command itself.
    */
   abstract arrive(
     session: Session,
@@ -52,18 +53,18 @@ export abstract class Placement {
     bits: number,
   ): AdmissionResult | DispatchResult;
 
-  /** Notes that the client's command has been parked, and is about to arrive again. */
+  /** Called when a previously parked command of this client is about to be passed to `arrive` again. */
   repeat(_session: Session): void {}
 
   /**
-   * Sees a command of the right form just before it runs, if the state word has gate bits. Returns RUN, ANSWERED or
-   * PARKED.
+   * Called for a well-formed command just before it runs, if any gate bit is set in the state word. Returns RUN,
+   * ANSWERED or PARKED.
    */
   admit(_session: Session, _command: CommandInfo, _args: Args, _bits: number): typeof RUN | DispatchResult {
     return RUN;
   }
 
-  /** Sees a waiting command before each attempt. Returns RUN, BUSY, CONFIRM, REDIRECT or RETRY. */
+  /** Called before each attempt to run a waiting command. Returns RUN, BUSY, CONFIRM, REDIRECT or RETRY. */
   abstract resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY;
 
   /** Runs under the latches after the verdict CONFIRM. Returns RUN, BUSY or REDIRECT. */
@@ -74,14 +75,18 @@ export abstract class Placement {
   /** Returns true if commands of this client may skip `arrive` and run as a pipeline batch. */
   abstract beginBatch(session: Session, bits: number): boolean;
 
-  /** Returns true if that batch may have this command, whose only key is in `slot`. */
+  /**
+   * Returns true if this command, whose only key is in `slot`, may be part of the pipeline batch that `beginBatch`
+   * allowed.
+   */
   admitsBatch(_session: Session, _command: CommandInfo, _slot: number): boolean {
     return true;
   }
 
   /**
-   * Notes that a script begins. `slot` is that of its declared keys, or -1; with `mayCross` it may use other slots too.
-   * `latch` adds a shard to the script, and returns false if the script starts again.
+   * Called when a script starts. `slot` is the slot of its declared keys, or -1. If `mayCross` is true, the script may
+   * also use other slots. `latch` adds a shard to the script's latches, and returns false if the script must be
+   * restarted.
    */
   beginScript(_slot: number, _mayCross: boolean, _latch: (shard: number) => boolean): void {}
 
@@ -91,16 +96,16 @@ export abstract class Placement {
   }
 
   /**
-   * Returns the error for commands that add data (the flag `denyoom`), or null. It may refuse only while
-   * STATE.asksPlacement is set.
+   * Returns the error with which to reject commands that add data (flag `denyoom`), or null. It may return an error
+   * only while STATE.asksPlacement is set.
    */
   refuseGrowth(): string | null {
     return null;
   }
 
   /**
-   * Sends `commands` in the client's name to the node that has the replication stream. The client gets the first error,
-   * or all that follows the last command. Returns null if no other node is known to have the stream.
+   * Sends `commands` on the client's behalf to the node that produces the replication stream. The client receives
+   * either the first error, or all output from the last command onwards. Returns null if no such node is known.
    */
   openTunnel(_session: Session, _commands: readonly (readonly string[])[]): StreamTunnel | null {
     return null;
@@ -119,7 +124,10 @@ export abstract class Placement {
     return false;
   }
 
-  /** True while clients can get MOVED. INFO and HELLO then tell them to use a client that follows it. */
+  /**
+   * True while clients can receive MOVED redirects. INFO and HELLO then indicate that a client library that follows
+   * redirects is required.
+   */
   get sendsRedirects(): boolean {
     return this.splitsBySlot;
   }
@@ -135,7 +143,8 @@ export abstract class Placement {
   }
 
   /**
-   * Returns true if this node may change the shard by its own decision. The answer is exact under the shard's latch.
+   * Returns true if this node may initiate changes in the shard, such as expiry and eviction. The result is exact while
+   * the shard's latch is held.
    */
   leads(_shard: number): boolean {
     return true;
@@ -146,12 +155,12 @@ export abstract class Placement {
     return true;
   }
 
-  /** Returns true if the shard is complete, and changes only by the records of another node. */
+  /** Returns true if the shard is fully loaded and is changed only by records from another node. */
   follows(_shard: number): boolean {
     return false;
   }
 
-  /** Returns true if the shard is empty or being filled. */
+  /** Returns true if the shard's data is not yet loaded or is currently being loaded. */
   isLoading(_shard: number): boolean {
     return false;
   }
@@ -161,12 +170,12 @@ export abstract class Placement {
     return false;
   }
 
-  /** Returns the number of keys that `hides` hides. The caller has all latches. */
+  /** Returns the number of keys for which `hides` returns true. The caller must hold all latches. */
   countHidden(): number {
     return 0;
   }
 
-  /** Returns the slots that a snapshot of this moment may read, or null for all. */
+  /** Returns the slots that a snapshot taken now may read, or null if it may read all slots. */
   localSlots(): LocalSlots | null {
     return null;
   }

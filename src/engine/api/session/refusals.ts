@@ -1,4 +1,4 @@
-/** Counts what users were refused, and writes it into ACL LOG. */
+/** Counts ACL denials and records them in ACL LOG. */
 import type { RefusalContext, RefusalReason } from '../../acl/acl-log.ts';
 import { COUNTER, type CounterName } from '../../stats/server-counters.ts';
 import { clientLine } from './client-line.ts';
@@ -14,8 +14,8 @@ const COUNTERS: Readonly<Record<RefusalReason, CounterName>> = {
 };
 
 /**
- * Counts a refusal and adds it to ACL LOG. `object` is the command, key, channel or database, in latin1. `user` is the
- * name with which the client has tried to authenticate.
+ * Counts a denial and adds it to ACL LOG. `object` is the command, key, channel or database, as a latin1 string. `user`
+ * defaults to the session's user; for a failed authentication, pass the name that the client tried.
  */
 export function recordRefusal(
   session: Session,

@@ -1,14 +1,17 @@
-/** What a command may ask of the whole server. WorkerControl (src/server) does it. */
+/** Server-wide operations that commands can request. Implemented by WorkerControl (src/server). */
 
 import type { LogLevel } from '../../stats/log.ts';
 import type { AcceptorRequest } from './acceptor-requests.ts';
 import type { Session } from './session.ts';
 
-/** No method waits for another thread (rule "no handler waits for a thread"). */
+/**
+ * Server-wide operations for command handlers. No method waits for another thread
+ * (rule "no handler waits for a thread").
+ */
 export interface ServerControl {
   /**
-   * Sends a request to the acceptor and parks the session, which gets its reply when the acceptor has answered. The
-   * command needs the flag noscript. `onError` runs first if the reply is an error.
+   * Sends a request to the acceptor and parks the session until the acceptor's reply arrives. The calling command must
+   * have the noscript flag. If the reply is an error, `onError` runs before it is sent.
    */
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void;
   /** Returns the error for PING while another thread is stuck, or null. */
@@ -16,7 +19,7 @@ export interface ServerControl {
   setActiveExpire(on: boolean): void;
   /** Lets RESTORE accept payloads with wrong checksums. */
   skipChecksums(on: boolean): void;
-  /** Blocks this thread, which holds no latch (DEBUG SLEEP). */
+  /** Blocks this thread (DEBUG SLEEP). The caller must not hold a latch. */
   sleepSync(ms: number): void;
   /** Returns the real path of a directory, which is resolved relative to `base`, or null if it does not exist. */
   directory(base: string, path: string): string | null;
@@ -26,11 +29,11 @@ export interface ServerControl {
   logAt(level: LogLevel, text: string): void;
   /** Runs CONFIG REWRITE. Returns the error, or null. */
   rewriteConfig(): string | null;
-  /** These two run ACL LOAD and ACL SAVE. They return the error, or null. */
+  /** `loadUsers` runs ACL LOAD, and `saveUsers` runs ACL SAVE. Both return an error message, or null. */
   loadUsers(): string | null;
   saveUsers(): string | null;
   /** Applies settings that CONFIG SET has changed. Returns the error, or null. */
   settingsChanged(names: readonly string[]): string | null;
-  /** Ends the process, for DEBUG SEGFAULT and similar commands. */
+  /** Terminates the process, for DEBUG SEGFAULT and similar commands. */
   crash(kind: 'segfault' | 'panic' | 'restart' | 'oom'): void;
 }

@@ -1,6 +1,6 @@
 /**
- * A client as commands see it: its state, and through `server` the thread and the server.
- * It has no socket. The connection (src/server) sets `peer`, through which the session can act on it.
+ * A client as seen by commands: its state and, through `server`, its thread and the server. A session has no socket.
+ * The connection (src/server) sets `peer`, through which the session controls the connection.
  */
 
 import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../../../native-free-shm/heap-budget.ts';
@@ -39,14 +39,14 @@ import type { UserKeeper } from './user-keeper.ts';
 import type { BlockedCommand, SplicedReply, WaitingClients, WatchedKey, WatchedKeys } from './waiting.ts';
 
 /**
- * What commands can use of their thread and of the server. One object per thread. Everything that INFO shows is
- * declared by InfoSource.
+ * The services of the thread and the server that commands can use. There is one instance per thread. InfoSource
+ * declares everything that INFO reports.
  */
 export interface ServerContext extends InfoSource {
   readonly commands: CommandDirectory;
   readonly control: ServerControl;
   readonly users: Users;
-  /** A feature sets it if the server shares its users with others. */
+  /** Set by a feature if the server shares its ACL users with other servers. */
   userKeeper?: UserKeeper;
   readonly aclLog: AclLog;
   /** This thread's own counters, by COUNTER. */
@@ -74,11 +74,11 @@ export interface ServerContext extends InfoSource {
   readonly cleanup: DeferredCleanup;
   readonly replication: StreamLog;
   readonly topology: TopologyTable;
-  /** It is null on a server that has all its data alone. */
+  /** Null on a standalone server. */
   placement: Placement | null;
   /**
-   * Sends replicas a command without keys: `name`, and the arguments from `first` on. In EXEC and scripts it is part of
-   * their transaction.
+   * Propagates a command without keys to replicas. The command consists of `name` and the arguments from index `first`
+   * onwards. In EXEC and scripts it becomes part of their transaction.
    */
   propagate(session: Session, name: string, args: Args, first: number): void;
   /** Number of this thread. */
@@ -93,18 +93,21 @@ export interface ServerContext extends InfoSource {
 export interface Peer extends PushPeer {
   /** Sends the reply of a parked command and reads the next commands. */
   complete(replyBytes: Buffer): void;
-  /** Reports that the parked command is blocked (BLPOP), so the connection must notice if the client disconnects. */
+  /**
+   * Signals that the parked command is blocked (as in BLPOP), so the connection must keep detecting a client
+   * disconnect.
+   */
   waits(): void;
   close(): void;
-  /** Closes the connection when its output has left. */
+  /** Closes the connection after its pending output has been sent. */
   endAfterOutput(): void;
-  /** Sends replies of another node. Must not be called during a batch. */
+  /** Forwards replies from another node to the client. Must not be called during a batch. */
   passOn(buf: Buffer, start: number, end: number): void;
-  /** Reports that the connection owes less output than before. */
+  /** Signals that the connection's pending output has decreased. */
   onOutputSent(): void;
   /** Sends bytes that are not a reply, to a replica. Returns true if the buffer may be reused. */
   stream(buf: Buffer, start: number, end: number): boolean;
-  /** Output that the system has not taken yet. */
+  /** The number of output bytes that the kernel has not accepted yet. */
   readonly unsentBytes: number;
   /** The bytes of output that may still be added before the connection is closed. */
   readonly outputCapacity: number;
@@ -112,19 +115,22 @@ export interface Peer extends PushPeer {
   closeOverOutput(): void;
 }
 
-/** The value of Session.onceNumber after CLIENT ONCE has failed. The next request is then refused. */
+/** The value of Session.onceNumber after CLIENT ONCE has failed. The next request is then rejected. */
 export const BAD_ONCE = -1;
 
 const NO_STATES: readonly ClientState[] = [];
 
-/** All servers on a thread share its heap, so they share this budget. */
+/** The heap budget for client state. All servers on a thread share it, because they share the thread's heap. */
 const clientState = new HeapBudget(HEAP_SHARE.clientState);
 
 /** The state of one client connection. It belongs to the worker that serves the connection. */
 export class Session implements Listener {
   readonly server: ServerContext;
   readonly id: number;
-  /** Its index in ClientRecords, the shared memory that CLIENT LIST reads; -1 before it has one. */
+  /**
+   * The session's index in ClientRecords, the shared memory that CLIENT LIST reads. It is -1 until a record is
+   * assigned.
+   */
   record = -1;
   db = 0;
   resp: 2 | 3 = 2;
@@ -137,11 +143,11 @@ export class Session implements Listener {
   laddr = '';
   isUnixSocket = false;
   isTls = false;
-  /** The user that the client's certificate has named (tls-auth-clients-user). */
+  /** The user named by the client's TLS certificate (tls-auth-clients-user), or null. */
   certifiedUser: User | null = null;
   /**
-   * The node to whose port the client has connected (NodePorts). It stays at that node's worker. It is -1 for other
-   * ports.
+   * The index of the per-worker node whose port the client connected to (NodePorts), or -1 for other ports. Such a
+   * connection stays on that node's worker.
    */
   nodePort = -1;
   createdMs = 0;
@@ -149,7 +155,7 @@ export class Session implements Listener {
   nowMs = 0;
   /** Command.id of the last command, -1 before the first. */
   lastCommand = -1;
-  /** The commands that have begun since `takeNewCommands`. */
+  /** The number of commands started since the last call of `takeNewCommands`. */
   newCommands = 0;
   /** A REPLY_MODE number. */
   replyMode: number = REPLY_MODE.on;
@@ -157,54 +163,60 @@ export class Session implements Listener {
   noTouch = false;
   closeAfterReply = false;
   /**
-   * Rights that the calls inside its scripts need besides those of `user`. It is null if there are no further limits.
+   * A user whose permissions the commands called by this client's scripts must satisfy in addition to those of `user`.
+   * Null if there is no such restriction.
    */
   scriptUser: User | null = null;
   /**
-   * The connection carries the stream of changes. It has no output limit of its own, and its commands pass in every
-   * state.
+   * True if the connection carries the stream of changes. It then has no output limit of its own, and its commands are
+   * admitted in every server state.
    */
   readsStream = false;
-  /** What features keep for this client, by name and as a list. */
+  /** The per-client state of features, by name (`states`) and as a list (`stateList`). */
   readonly states: ClientStates = {};
   stateList = NO_STATES;
-  /** The running command is answered later. Until then no other command of this client runs. */
+  /** True while the reply to the current command is pending. No other command of this client runs until then. */
   parked = false;
   subscriptions: Subscriptions | null = null;
   isSubscriber = false;
   isMonitor = false;
   /** The state of CLIENT TRACKING, or null if it is off. */
   tracking: Tracking | null = null;
-  /** The running command replies by pushes (SUBSCRIBE), which CLIENT REPLY does not suppress. */
+  /** True if the running command replies with push messages (SUBSCRIBE), which CLIENT REPLY does not suppress. */
   answersByPush = false;
   peer: Peer | null = null;
   /** Commands queued since MULTI; null outside MULTI. */
   multi: Transaction | null = null;
   /** If it is set before MULTI, EXEC runs this function instead of queued commands. */
   transactionBody: TransactionBody | null = null;
-  /** EXEC is running the queued commands. */
+  /** True while EXEC is running the queued commands. */
   isExecuting = false;
-  /** What TIME answers in the running EXEC or script, in unix microseconds. It is 0 until the first TIME. */
+  /**
+   * The time that TIME returns within the running EXEC or script, in Unix microseconds. It is 0 until TIME is first
+   * called.
+   */
   executionMicros = 0;
   /** The command that blocks this client (BLPOP …). */
   blocked: BlockedCommand | null = null;
-  /** Its data command has run outside EXEC, and left the reply to later work of this thread. */
+  /** True if the client's data command has run outside EXEC and has deferred its reply to later work on this thread. */
   isDeferred = false;
-  /** The reply of EXEC while elements of it are still missing, because other threads produce them. */
+  /** The incomplete reply of EXEC, while other threads are still producing some of its elements. */
   spliced: SplicedReply | null = null;
   /** Settings changed in the running EXEC. They are applied after it, because that may need all latches. */
   private changedSettings: { names: readonly string[]; undo: () => void }[] = [];
   /** Watched keys, and the ticket under which they are registered (src/engine/dispatch/atomic/watches.ts). */
   watched: WatchedKey[] = [];
   watchTicket = 0;
-  /** What the watched keys have reserved of `heap`. */
+  /** The number of bytes reserved in `heap` for the watched keys. */
   watchedBytes = 0;
   /** The session name and the number of the next request, set by CLIENT ONCE. The number is 0 if there is none. */
   onceName = '';
   onceNumber = 0;
-  /** The past state that the client reads (CLIENT SNAPSHOT), or null if it reads the present. */
+  /** The point-in-time view that the client reads (CLIENT SNAPSHOT), or null if it reads the current data. */
   readView: ReadView | null = null;
-  /** The heap memory of its subscriptions, prefixes, watched keys and queued commands. */
+  /**
+   * Accounts for the heap memory of the client's subscriptions, tracking prefixes, watched keys and queued commands.
+   */
   readonly heap = new HeapAccount(clientState);
   readonly traffic = new ClientTraffic();
 
@@ -215,7 +227,10 @@ export class Session implements Listener {
     this.authenticated = server.users.isOpen;
   }
 
-  /** The shards that its node reports, or null if it has not connected to a node's port and so sees all. */
+  /**
+   * The shards that the client's node reports, or null if the client did not connect to a node port and therefore sees
+   * all shards.
+   */
   get share(): NodeShare | null {
     return this.nodePort < 0 ? null : (this.server.topology.read()!.shares[this.nodePort] ?? NO_SHARE);
   }
@@ -227,18 +242,26 @@ export class Session implements Listener {
     return tracking.optIn ? tracking.caching === true : tracking.caching !== false;
   }
 
-  /** It is blocked and no thread has served it yet, so pushes cannot overtake a reply. */
+  /**
+   * True if the client is blocked and no thread has claimed it to serve it yet. No reply is in flight then, so a push
+   * cannot overtake one.
+   */
   get waitsUnserved(): boolean {
     const { blocked, server, record } = this;
     return blocked !== null && server.clients.claimTicket(record) === blocked.ticket;
   }
 
-  /** Its requests run in src/engine/dispatch/modes. */
+  /**
+   * True if CLIENT ONCE or CLIENT SNAPSHOT is active, so the client's requests are run by src/engine/dispatch/modes.
+   */
   get hasMode(): boolean {
     return this.onceNumber !== 0 || this.readView !== null;
   }
 
-  /** Uses up CLIENT ONCE when a command has its reply, unless the command only leads up to EXEC. */
+  /**
+   * Clears the CLIENT ONCE state after a command has replied, unless the command only prepares a transaction that EXEC
+   * will run.
+   */
   useUpOnce(command: CommandInfo | null): void {
     const duringMulti = command?.spec.duringMulti;
     if (this.multi === null && (duringMulti === undefined || duringMulti === 'ends')) this.onceNumber = 0;
@@ -249,7 +272,7 @@ export class Session implements Listener {
     this.readView = null;
   }
 
-  /** Keeps a feature's state until the connection ends, and returns it. */
+  /** Attaches a feature's state to the session for the lifetime of the connection, and returns the state. */
   addState<Name extends keyof ClientStates, State extends ClientStates[Name] & ClientState>(
     name: Name,
     state: State,
@@ -264,36 +287,43 @@ export class Session implements Listener {
     return this.stateList.length > 0 && this.stateList.some((state) => state.isProxied);
   }
 
-  /** The state that still owes the client replies of another node, if there is one. */
+  /** The feature state that has outstanding replies from another node, if any. */
   get busyState(): ClientState | undefined {
     return this.stateList.length === 0 ? undefined : this.stateList.find((state) => state.isBusy);
   }
 
-  /** Its command blocks, here or at another node. */
+  /** True if the client's command is blocked, on this node or on another node. */
   get isBlocked(): boolean {
     return this.blocked !== null || (this.stateList.length > 0 && this.stateList.some((state) => state.isBlocked));
   }
 
-  /** The setting `timeout` applies. */
+  /** True if the `timeout` setting may close this connection when it is idle. */
   get mayTimeOut(): boolean {
-    // The server's own clients, such as the program around an embedded server, never leave a dead connection behind.
+    // Internal clients, such as the host program of an embedded server, are exempt: they never leave a dead connection
+    // behind.
     if (this.user === this.server.users.server) return false;
     return !this.parked && !this.isSubscriber && this.stateList.every((state) => state.mayTimeOut);
   }
 
-  /** It has state in its worker that usually lasts as long as the connection. */
+  /** True if the worker holds state for this client that usually lasts as long as the connection. */
   get isBoundToWorker(): boolean {
     const isListening = this.isSubscriber || this.isMonitor || this.tracking !== null;
     return isListening || this.readView !== null || this.stateList.some((state) => state.isBoundToWorker);
   }
 
-  /** Its worker keeps nothing for it, so it can move to another one (rule "move in a neutral state"). */
+  /**
+   * True if the worker holds no state for this client, so the connection can move to another worker
+   * (rule "move in a neutral state").
+   */
   get isNeutral(): boolean {
     const isInTransaction = this.multi !== null || this.watched.length > 0;
     return !this.parked && !isInTransaction && !this.isBoundToWorker && this.stateList.every((state) => state.canMove);
   }
 
-  /** Returns the number of commands since the last call. CLIENT LIST gets them once per batch. */
+  /**
+   * Returns and resets the number of commands started since the last call. The count for CLIENT LIST is updated this
+   * way once per batch.
+   */
   takeNewCommands(): number {
     const commands = this.newCommands;
     this.newCommands = 0;
@@ -306,7 +336,7 @@ export class Session implements Listener {
 
   /** See Listener. */
   mayReadKey(key: Buffer, db: number): boolean {
-    // A worker whose clients only listen runs no command, that would bring its users up to date.
+    // Sync the users first: a worker whose clients only receive pushes runs no commands, so its users may be stale.
     this.server.users.sync();
     return this.user.isUnrestricted || this.user.mayReadKey(key, db);
   }
@@ -326,7 +356,8 @@ export class Session implements Listener {
     if (multi === null) return;
     this.multi = null;
     this.heap.release(multi.reservedBytes);
-    // EXEC still reads the queue if one of its commands ends the client (CLIENT KILL), so the queue must not be reused.
+    // Do not recycle the queue during EXEC: if a queued command closes this client (CLIENT KILL), EXEC is still reading
+    // the queue.
     if (!this.isExecuting) endTransaction(multi);
     this.server.clients.setQueued(this.record, -1, 0);
   }
@@ -355,14 +386,14 @@ export class Session implements Listener {
     }
   }
 
-  /** Ends MULTI, watches and blocking, on RESET or when the connection ends. */
+  /** Discards MULTI, unwatches all keys and cancels blocking. Called on RESET and when the connection closes. */
   leave(): void {
     this.endMulti();
     this.server.watches.end(this);
     this.server.blocked.leave(this);
   }
 
-  /** Goes back to the state of a new connection (RESET). */
+  /** Resets the session to the state of a new connection (RESET). */
   reset(): void {
     this.closeView();
     this.leave();

@@ -1,6 +1,6 @@
 /**
- * The logs of large requests and large replies (COMMANDLOG), as SLOWLOG is that of slow commands. CommandTiming reports
- * only the calls that can reach a limit, so commands of usual size cost nothing.
+ * The COMMANDLOG logs of large requests and large replies, analogous to SLOWLOG for slow commands. CommandTiming
+ * reports only the calls that could reach a threshold, so commands of ordinary size have no overhead.
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Args } from '../../../resp/args.ts';

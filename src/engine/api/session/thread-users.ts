@@ -1,4 +1,4 @@
-/** The users of the server as a thread knows them. */
+/** Constructs a thread's view of the ACL users. */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -16,7 +16,7 @@ export function threadUsers(
   return new Users({
     memory,
     catalog: aclCatalog(commands),
-    // Where keys are split by slot, the shards have an index of slots, and there is only database 0.
+    // If the shards have a slot index, keys are split across nodes by slot, and only database 0 exists.
     databaseCount: access.spaces[0].slots === null ? settings.number('databases') : 1,
     opensChannels: () => settings.text('acl-pubsub-default') === 'allchannels',
     announce: () => access.renewGeneration(),

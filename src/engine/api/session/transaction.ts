@@ -18,16 +18,19 @@ import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { FLAG } from '../spec/spec.ts';
 
-/** If a queued command has one of these flags, the gate checks EXEC for it too. */
+/** If any queued command has one of these flags, the gate treats EXEC as having that flag. */
 const SUMMED_FLAGS = FLAG.write | FLAG.denyoom | FLAG.may_replicate;
-/** Redis's count for a queued command besides its arguments. */
+/** The per-command overhead that Redis counts for a queued command, in addition to its arguments. */
 const QUEUED_BYTES = 64;
-/** The heap memory of a queued command: its entries in the lists of commands and of changes, while these grow. */
+/**
+ * The estimated heap memory per queued command: its entries in the command and change lists, including slack while
+ * those lists grow.
+ */
 export const QUEUED_HEAP_BYTES = 40;
 const FIRST_CHUNK_BYTES = 4096;
 const MAX_CHUNK_BYTES = 1 << 20;
 const FIRST_WORDS = 512;
-/** Longer lists of words are not reused. */
+/** `clear` frees a `words` array that is longer than this instead of reusing it. */
 const KEPT_WORDS = 8192;
 /** The max number of unused transactions that a thread keeps for reuse. */
 const MAX_SPARE = 64;
@@ -41,27 +44,28 @@ const HASH = 5;
 const KEY_SHARD = 6;
 const RANGES = 7;
 
-// These views are for copying from the read buffer, which is always the same object.
+// Cached DataViews for copying from the read buffer into a chunk. Caching works because the read buffer is always the
+// same object.
 const sources = new LastView();
 const targets = new LastView();
 
-/** The queue of one MULTI. Get one from `newTransaction`, and give it back with `endTransaction`. */
+/** The command queue of one MULTI. Obtain it from `newTransaction` and return it with `endTransaction`. */
 export class Transaction {
   commands: CommandInfo[] = [];
   /** The shards that the queued commands use. */
   readonly shards = new ShardSet();
-  /** A command was refused, so EXEC fails (EXECABORT). */
+  /** True if a command was rejected while being queued, so EXEC fails with EXECABORT. */
   aborted = false;
   /**
-   * The errors of commands that the client's own node has rejected, by index in `commands`. These commands only keep
-   * their positions.
+   * The errors of commands that the node to which the client is connected has already rejected, by index in `commands`.
+   * These commands are not run; they are only placeholders.
    */
   rejected: Map<number, string> | null = null;
   /** The database of the last queued SELECT, or -1. */
   db = -1;
-  /** Memory of the queued commands. */
+  /** The memory used by the queued commands, in bytes. */
   bytes = 0;
-  /** What it has reserved of its session's heap account. */
+  /** The number of bytes reserved for this transaction in its session's heap account. */
   reservedBytes = 0;
   private readonly chunks: Buffer[] = [Buffer.allocUnsafeSlow(FIRST_CHUNK_BYTES)];
   /** Used bytes of the last chunk. */
@@ -69,11 +73,16 @@ export class Transaction {
   private words = new Int32Array(FIRST_WORDS);
   private wordsUsed = 0;
   private flagBits = 0;
-  /** Flags that some queued command lacks, of those that permit a command in a special state. */
+  /**
+   * The flags among `loading` and `stale` that at least one queued command does not have. EXEC then loses those flags
+   * at the gate.
+   */
   private lackedFlags = 0;
   runsScripts = false;
 
-  /** Queues a copy of a command. `flags` are those of the command and of the script that it runs. */
+  /**
+   * Queues a copy of a command. `flags` combines the command's flags with the flags of the script that it runs, if any.
+   */
   queue(command: CommandInfo, args: Args, flags: number): void {
     // As in Redis, a command that will never run is not stored.
     if (this.aborted) return;
@@ -113,7 +122,7 @@ export class Transaction {
     return at;
   }
 
-  /** Writes the words of a command. `shift` is how far its bytes were moved by copying. */
+  /** Appends a command's descriptor to `words`. `shift` converts offsets in `args.buf` to offsets in the chunk. */
   private describe(args: Args, shift: number, framed: boolean): void {
     const { count, starts, ends } = args;
     const at = this.wordsUsed;
@@ -140,7 +149,10 @@ export class Transaction {
     this.words = bigger;
   }
 
-  /** Loads the command whose words begin at `at` (first: 0) into `args`. Returns where the next one begins. */
+  /**
+   * Loads the command whose descriptor starts at `words[at]` (0 for the first command) into `args`. Returns the index
+   * of the next descriptor.
+   */
   load(at: number, args: Args): number {
     const { words } = this;
     const count = words[at + COUNT];
@@ -195,7 +207,7 @@ export function newTransaction(): Transaction {
   return spare.pop() ?? new Transaction();
 }
 
-/** Keeps the transaction for reuse. */
+/** Clears the transaction and returns it to the pool of spares, unless the pool is full. */
 export function endTransaction(transaction: Transaction): void {
   if (spare.length >= MAX_SPARE) return;
   transaction.clear();

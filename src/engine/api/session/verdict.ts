@@ -22,10 +22,13 @@ export type ExecutionResult = typeof DONE | typeof BUSY | typeof GATE;
 export const ANSWERED = 3;
 /** The session is parked. The reply comes later, through the session's peer. */
 export const PARKED = 4;
-/** Nothing has changed. The caller must dispatch the command again after the script that runs on this thread. */
+/**
+ * Nothing has changed. The caller must dispatch the command again after the script that is running on this thread has
+ * finished.
+ */
 export const LATER = 5;
 
-/** What the dispatcher tells the connection. */
+/** The result that the dispatcher returns to the connection. */
 export type DispatchResult = typeof ANSWERED | typeof PARKED | typeof LATER;
 
 /** The command may run on this node. */

@@ -1,6 +1,6 @@
 /**
- * What a client can be waiting for between two commands, as handlers see it: keys or journals (BLPOP, WAITAOF), watched
- * keys, missing elements of a reply of EXEC. src/engine/dispatch implements it.
+ * Interfaces through which handlers access client state that persists between commands: blocking on keys or journals
+ * (BLPOP, WAITAOF), watched keys, and missing elements of an EXEC reply. src/engine/dispatch implements them.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -31,14 +31,14 @@ export interface BlockedCommand {
   requests: ShardRequest[];
   /** Writes the reply after the timeout. */
   readonly timedOut: (reply: ReplyWriter) => void;
-  /** After the timeout the command runs again, instead of `timedOut`. */
+  /** If true, the command is run again when the timeout expires, instead of calling `timedOut`. */
   readonly runsAgain: boolean;
   /**
    * The journal positions of WAITAOF, which are checked after each sync. It is null if the command waits for keys, or
    * only for its timeout.
    */
   readonly awaited: AwaitedJournals | null;
-  /** The end of the timeout in monotonic ms, or Infinity. */
+  /** The time at which the timeout expires, in monotonic ms, or Infinity. */
   deadlineMs: number;
   /** Its index in the deadline queue, or -1 if it is not queued. */
   heapIndex: number;
@@ -47,10 +47,10 @@ export interface BlockedCommand {
 /** The blocked clients of this thread (rule "serve before release"). */
 export interface WaitingClients {
   /**
-   * Blocks a client until one of the keys first … first + keys - 1 of `args` is ready. The latches of all these keys
-   * must be held. `args` has the arguments of the running command, or others that replace them when it runs again. A
-   * `timeoutMs` of 0 means no timeout; with `runsAgain` the command runs again after the timeout. Returns false if the
-   * memory is full.
+   * Blocks a client until one of the keys at indexes `first` to `first + keys - 1` of `args` is ready. The latches of
+   * all these keys must be held. `args` are the arguments with which the command will be run again; they may differ
+   * from the original arguments. A `timeoutMs` of 0 means no timeout. If `runsAgain` is true, the command is also run
+   * again when the timeout expires. Returns false if there is not enough memory.
    */
   block(
     ctx: Operation,
@@ -63,8 +63,8 @@ export interface WaitingClients {
     runsAgain: boolean,
   ): boolean;
   /**
-   * Blocks a client that waits for no key (WAIT, WAITAOF): until `awaited` is durable or the timeout ends. `answer`
-   * writes the reply.
+   * Blocks a client that does not wait for a key (WAIT, WAITAOF) until `awaited` is durable or the timeout expires.
+   * `answer` writes the reply.
    */
   blockUntil(
     session: Session,
@@ -80,7 +80,7 @@ export interface WaitingClients {
   keyCount(): number;
   /** Returns the number of keys whose deletion also unblocks clients (XREADGROUP). */
   endCount(): number;
-  /** Ends the client's waiting without a reply, on RESET or when the connection ends. */
+  /** Cancels the client's blocked command without a reply. Called on RESET and when the connection closes. */
   leave(session: Session): void;
 }
 
@@ -103,15 +103,18 @@ export interface WatchedKeys {
 /** A reply of EXEC with gaps, because some of its commands are answered by other threads. */
 export interface SplicedReply {
   /**
-   * Notes that the next answer is a deferred one (Session.isDeferred). These keep their order, and so do all others,
-   * but one kind can overtake the other.
+   * Marks the next gap as belonging to a deferred reply (Session.isDeferred). Deferred replies arrive in order, as do
+   * all other replies, but the two kinds can overtake each other.
    */
   expectDeferred(): void;
-  /** Puts an answer into the next gap of its kind. Returns the whole reply, or null while gaps remain. */
+  /**
+   * Fills the next gap of the matching kind with a command's reply. Returns the complete EXEC reply, or null while gaps
+   * remain.
+   */
   fill(answer: Buffer): Buffer | null;
   /**
-   * The complete reply begins at `start` of the reply buffer. Registers the writes that it shows, so that it waits for
-   * them (rule "durable before visible").
+   * Registers the writes that the completed reply reveals, so that the reply is held until they are durable
+   * (rule "durable before visible"). `start` is the reply's offset in the reply buffer.
    */
   show(start: number): void;
 }

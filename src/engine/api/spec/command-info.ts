@@ -1,5 +1,6 @@
 /**
- * What all parts of the server may know of a command at run time. Only the dispatcher needs its handlers (command.ts).
+ * The run-time metadata of a command, available to all parts of the server. Only the dispatcher needs the handlers
+ * (command.ts).
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -12,29 +13,32 @@ import { type CommandFacts, FLAG, type KeyFlag, type KeySpec } from './spec.ts';
 /** Which shards a command latches, as numbers. */
 export const REACH = { keys: 0, all: 1, chosen: 2 } as const;
 
-/** A command or subcommand at run time: its facts, and the numbers and bits that are computed from it once. */
+/** A command or subcommand at run time: its spec, and values precomputed from the spec. */
 export abstract class CommandInfo {
   readonly spec: CommandFacts;
-  /** Index in CommandTable.byId and in the statistics. Other threads know the command by it. */
+  /** The index in CommandTable.byId and in the statistics. It also identifies the command between threads. */
   readonly id: number;
   /** 'get', or 'client|list' for a subcommand. */
   readonly fullName: string;
   readonly parent: CommandInfo | null;
-  /** Id of the command that ACL rules name: hidden subcommands have the rights of their container. */
+  /** The id used for ACL checks. A hidden subcommand uses the id, and thus the permissions, of its container. */
   readonly aclId: number;
-  /** Its name in journals, in capitals. Clients may use another (rename-command). */
+  /**
+   * The command's original name in upper case, as written to journals. Clients may use a different name
+   * (rename-command).
+   */
   readonly ownName: Buffer;
   readonly arity: number;
   readonly flagBits: number;
   readonly categoryBits: number;
   readonly isWrite: boolean;
-  /** It reads or changes keys, itself or through the commands that it runs. */
+  /** True if the command reads or modifies keys, directly or through the commands that it runs. */
   abstract readonly usesData: boolean;
-  /** It has a data handler, which runs under latches. */
+  /** True if the command has a data handler, which runs under latches. */
   abstract readonly hasDataHandler: boolean;
-  /** It has a session handler, which runs without them. */
+  /** True if the command has a session handler, which runs without latches. */
   abstract readonly hasSessionHandler: boolean;
-  /** It only has subcommands. */
+  /** True if the command has subcommands and no handler of its own. */
   abstract readonly isContainer: boolean;
   readonly handsOut: boolean;
   /** The shards that it latches, as a value of REACH. */
@@ -45,33 +49,33 @@ export abstract class CommandInfo {
   readonly keyStep: number;
   /** True if it has exactly one key, argument `firstKey`. The arity ensures that this argument exists. */
   readonly oneKey: boolean;
-  /** True if its key arguments only stand for slots, as shard channels do. */
+  /** True if the command's key arguments are not real keys and only determine the slot, as with shard channels. */
   readonly namesNoKeys: boolean;
   /**
-   * What it does with its only key, as bits of KEY_USE. It is -1 if that depends on the arguments, or if there is not
-   * exactly one key.
+   * The KEY_USE mask for the command's single key. It is -1 if the access depends on the arguments, or if the command
+   * does not have exactly one key.
    */
   readonly onlyKeyUse: number;
-  /** It is never forwarded to another thread. */
+  /** True if the command is never forwarded to another thread. */
   readonly runsOnClientThread: boolean;
-  /** It runs a script (src/engine/dispatch/atomic/scripts.ts). */
+  /** True if the command runs a script (src/engine/dispatch/atomic/scripts.ts). */
   readonly isScript: boolean;
-  /** It runs what MULTI has queued (src/engine/dispatch/atomic/transactions.ts). */
+  /** True if the command runs the commands queued since MULTI (src/engine/dispatch/atomic/transactions.ts). */
   readonly runsTransaction: boolean;
-  /** CLIENT CACHING still applies to the command after this one. */
+  /** True if this command does not consume a preceding CLIENT CACHING, which then applies to the next command. */
   readonly keepsCachingChoice: boolean;
-  /** The bits of STATE that make the command go through the whole gate (src/engine/dispatch/gate.ts). */
+  /** The STATE bits that, if set, require the full admission check for this command (src/engine/dispatch/gate.ts). */
   readonly gateBits: number;
   /** The index of the first argument of `storedValues`, or 0 if there is none. */
   readonly firstValue: number;
   /** The spec's `payloadArg`, or 0 if it has none. */
   readonly payloadArg: number;
   subcommands: NameTable<this> | null = null;
-  /** Clients use another name (rename-command). */
+  /** True if rename-command has changed the name that clients use. */
   isRenamed = false;
   /**
-   * Its name is enough to find it: it has no subcommands and no new name. So CommandTable can remember it as the last
-   * command.
+   * True if the first argument alone identifies the command: it has no subcommands and is not renamed. CommandTable can
+   * then cache it as the last lookup.
    */
   isKnownByName: boolean;
 
@@ -117,7 +121,7 @@ export abstract class CommandInfo {
     return this.subcommands.find(args.buf, args.starts[1], args.ends[1]) ?? this;
   }
 
-  /** The name in CLIENT LIST and INFO. Hidden subcommands have that of their container. */
+  /** The name shown in CLIENT LIST and INFO. A hidden subcommand shows the name of its container. */
   get shownName(): string {
     return this.parent?.spec.hiddenSubcommands ? this.parent.fullName : this.fullName;
   }
@@ -128,7 +132,10 @@ export abstract class CommandInfo {
   }
 }
 
-/** The commands of the server, to look at. CommandTable implements it, and describes the members. */
+/**
+ * A read-only view of the server's commands, without their handlers. CommandTable implements it and documents the
+ * members.
+ */
 export interface CommandDirectory {
   readonly topLevel: readonly CommandInfo[];
   readonly byId: readonly CommandInfo[];
@@ -138,8 +145,8 @@ export interface CommandDirectory {
 }
 
 /**
- * Returns bits of KEY_USE, or 0 if the command only tells whether a key exists or how long it is. Then any right for
- * the key is enough.
+ * Converts key spec flags to a KEY_USE mask. Returns 0 if the command only reveals metadata, such as whether the key
+ * exists or its length; any permission on the key is then sufficient.
  */
 export function keyUseOf(flags: readonly KeyFlag[]): number {
   const isWritten = flags.some((flag) => flag === 'update' || flag === 'insert' || flag === 'delete');
@@ -164,8 +171,8 @@ function categoryBit(spec: CommandFacts, name: string): number {
 }
 
 /**
- * Returns first, last and step of the key arguments, as older clients expect them. `movable` means that they do not
- * describe all keys.
+ * Computes the legacy (first, last, step) key range that COMMAND reports for older clients. `movable` is true if that
+ * range does not describe all keys.
  */
 function legacyKeys(keys: readonly KeySpec[]): { first: number; last: number; step: number; movable: boolean } {
   const none = { first: 0, last: 0, step: 0 };

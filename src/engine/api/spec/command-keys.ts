@@ -25,7 +25,10 @@ export function keyPositions(command: CommandInfo, args: Args, out: Int32Array):
   return found;
 }
 
-/** Appends the positions of one spec after `found` others. Returns the new number of positions, or INVALID_KEYS. */
+/**
+ * Writes the key positions of one key spec to `out`, after the `found` positions already there. Returns the new number
+ * of positions, or INVALID_KEYS.
+ */
 export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found: number): number {
   if (spec.find.kind === 'unknown') return found;
   let first = spec.begin;
@@ -37,8 +40,7 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
   const find = spec.find;
   if (find.kind === 'range') {
     last = find.last >= 0 ? first + find.last : args.count + find.last;
-    // A limit n > 1 means that only the first n-th part of the remaining arguments are keys (XREAD STREAMS k1 k2 id1
-    // id2).
+    // A limit n > 1 means that only the first 1/n of the remaining arguments are keys (XREAD STREAMS k1 k2 id1 id2).
     if (find.last < 0 && find.limit > 1) last = first + Math.floor((args.count - first) / find.limit) + find.last;
   } else {
     const at = first + find.keynumIndex;

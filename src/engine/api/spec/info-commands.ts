@@ -2,10 +2,13 @@
 import type { InfoCommand } from '../../stats/info-source.ts';
 import type { CommandDirectory } from './command-info.ts';
 
-/** A directory never changes, and grouping its commands costs more than all default sections of INFO. */
+/**
+ * Cache of the results. A CommandDirectory is immutable, and grouping its commands costs more than all default INFO
+ * sections together.
+ */
 const grouped = new WeakMap<CommandDirectory, readonly InfoCommand[]>();
 
-/** Returns each shown command name with its ids. Hidden subcommands count for their container. */
+/** Returns each displayed command name with its command ids. Hidden subcommands are counted under their container. */
 export function infoCommands(directory: CommandDirectory): readonly InfoCommand[] {
   let shown = grouped.get(directory);
   if (shown === undefined) {

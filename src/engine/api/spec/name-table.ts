@@ -1,15 +1,15 @@
 /** Finds a command by the bytes of its name. */
 
-/** Longest name that fits into the two words of the quick table. */
+/** The longest name that fits into the two 32-bit words of the quick table. */
 const QUICK_BYTES = 8;
 const ONLY_LETTERS = /^[a-z]+$/;
 const NO_NAME = new Uint8Array(0);
 
 /**
- * Finds commands by name, ignoring case, without making a string.
+ * A hash table that looks up commands by name, case-insensitively and without allocating a string.
  *
- * Names of up to 8 letters, which most commands have, are compared as two words of bytes with bit 5 set. For letters
- * this is exactly a comparison that ignores case. Other names are compared byte by byte.
+ * Names of up to 8 letters, which covers most commands, are compared as two 32-bit words with bit 5 of each byte set.
+ * For letters this is equivalent to a case-insensitive comparison. Other names are compared byte by byte.
  */
 export class NameTable<Command extends { readonly spec: { readonly name: string } }> {
   readonly commands: readonly Command[];
@@ -67,7 +67,8 @@ export class NameTable<Command extends { readonly spec: { readonly name: string 
 
   find(bytes: Uint8Array, start: number, end: number): Command | null {
     if (end - start <= QUICK_BYTES) {
-      // Words of different length always differ, because no folded byte is 0.
+      // No length check is needed: names of different lengths always produce different words, because no folded byte is
+      // 0.
       const middle = Math.min(end, start + 4);
       const low = foldedWord(bytes, start, middle);
       const high = foldedWord(bytes, middle, end);
@@ -94,7 +95,7 @@ export class NameTable<Command extends { readonly spec: { readonly name: string 
   }
 }
 
-/** Returns up to four bytes as one word, with bit 5 of each set. */
+/** Packs up to four bytes into a 32-bit word, setting bit 5 of each byte to fold case. */
 function foldedWord(bytes: Uint8Array, start: number, end: number): number {
   let word = 0;
   for (let i = start; i < end; i++) word = (word << 8) | bytes[i] | 0x20;

@@ -22,7 +22,7 @@ export function isSecretArgument(command: CommandInfo, args: Args, arg: number):
     case 'acl|deluser':
     case 'acl|getuser':
       return arg >= 2;
-    // The command to try may be AUTH.
+    // Hide the arguments of the simulated command, because that command may be AUTH.
     case 'acl|dryrun':
       return arg >= 4;
     default:
@@ -31,8 +31,8 @@ export function isSecretArgument(command: CommandInfo, args: Args, arg: number):
 }
 
 /**
- * Returns true if argument `arg` is one of the `count` arguments after the option `word`, which can occur from argument
- * `first` on.
+ * Returns true if argument `arg` is among the `count` arguments that follow the option `word`. The option is searched
+ * for at index `first` or later.
  */
 function isBehind(args: Args, arg: number, word: string, first: number, count: number): boolean {
   for (let i = Math.max(first, arg - count); i < arg; i++) if (args.equalsIgnoreCase(i, word)) return true;

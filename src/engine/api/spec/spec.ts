@@ -1,5 +1,5 @@
 /**
- * The facts of a command: checks before it runs, routing, ACL categories, statistics and COMMAND DOCS follow from them.
+ * The metadata of a command, from which validation, routing, ACL categories, statistics and COMMAND DOCS are derived.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -49,7 +49,10 @@ export type KeyFlag =
   | 'incomplete'
   | 'variable_flags';
 
-/** Which arguments are keys: Redis's begin_search (an index, or behind a keyword) and find_keys (range or keynum). */
+/**
+ * A Redis key specification, which identifies the key arguments: begin_search (an index, or after a keyword) and
+ * find_keys (range or keynum).
+ */
 export interface KeySpec {
   flags: KeyFlag[];
   /** Index of the first key argument; the command name is 0. With `keyword` it is where the search for it begins. */
@@ -62,7 +65,7 @@ export interface KeySpec {
   find:
     | { kind: 'range'; last: number; step: number; limit: number }
     | { kind: 'keynum'; keynumIndex: number; firstKey: number; step: number }
-    /** Only `findKeys` can find them, or nothing can. */
+    /** The keys cannot be described by a spec. They are found by `findKeys`, if the command defines it. */
     | { kind: 'unknown' };
   notes?: string;
 }
@@ -94,7 +97,7 @@ export type CommandGroup =
  * `shardChoice` decides by the arguments.
  */
 export type Reach = 'keys' | 'all' | 'chosen';
-/** Results of `shardChoice` besides a shard number: all shards, or those of the keys. */
+/** Special results of `shardChoice`, instead of a shard number: latch all shards, or the shards of the keys. */
 export const SHARD_CHOICE = { all: -1, keys: -2 } as const;
 
 export interface CommandDocArgument {
@@ -112,7 +115,7 @@ export interface CommandDocArgument {
   arguments?: CommandDocArgument[];
 }
 
-/** All that a CommandSpec says of a command, except the functions that run it. */
+/** The metadata part of a CommandSpec: everything except the handlers. */
 export interface CommandFacts {
   name: string;
   /** The number of arguments, the name included. A negative value means at least -arity. */
@@ -126,7 +129,7 @@ export interface CommandFacts {
   acl: string[];
   since: string;
   group: CommandGroup;
-  /** The name of the module that has this command in Redis. It is filled in from FeatureDeclarations.module. */
+  /** The name of the Redis module that provides this command. It is filled in from FeatureDeclarations.module. */
   module?: string;
   /** A summary in our own words, not copied from Redis. */
   summary: string;
@@ -140,107 +143,128 @@ export interface CommandFacts {
   docFlags?: ('deprecated' | 'syscmd')[];
   reach?: Reach;
   /**
-   * Returns the one shard that this call latches, or a SHARD_CHOICE, if the reach is 'chosen'. It runs before the
-   * latches are taken.
+   * For reach 'chosen': returns the single shard that this call latches, or a SHARD_CHOICE value. It runs before the
+   * latches are acquired.
    */
   shardChoice?: (args: Args, spaces: readonly Keyspace[], db: number, shardOfSlot: Uint8Array) => number;
   /** Returns the flags that apply with these arguments, for keys with `variable_flags`. */
   keyUse?: (args: Args) => KeyFlag[];
-  /** Arguments that are names of channels, or of patterns of channels. The user must be allowed to use them. */
+  /**
+   * Which arguments ACL checks as channels: the first argument, all arguments, or all arguments as channel patterns.
+   */
   channels?: 'first' | 'all' | 'patterns';
   /**
-   * Returns the error for users who may not read all keys, if the command reads keys that its arguments do not name
-   * (SORT … BY). Otherwise it returns null.
+   * If these arguments make the command read keys that are not among its arguments (SORT … BY), returns the error for
+   * users who may not read all keys. Otherwise returns null.
    */
   readsUnnamedKeys?: (args: Args) => string | null;
   /**
-   * The databases that the user must be allowed to use: all of them, those whose numbers are the arguments, or the
-   * selected one. Without it, a command needs the selected one if it has keys or one of the categories keyspace, read
-   * and write, and also its `otherDatabase`.
+   * The databases for which the user needs ACL permission: all databases, the databases numbered by the arguments, or
+   * the selected database. By default, a command needs the selected database if it has keys or is in the category
+   * keyspace, read or write, and it also needs its `otherDatabase`.
    */
   databases?: 'all' | 'arguments' | 'selected';
   /**
-   * Replaces `keys` where they are not exact: writes the indexes of the key arguments into `out` and returns their
-   * number.
+   * Overrides `keys` for commands whose key specs are not exact. Writes the indexes of the key arguments to `out` and
+   * returns their number.
    */
   findKeys?: (args: Args, out: Int32Array) => number;
   /**
-   * Arguments that the command stores unchanged as string values: the first, and the step to the next (0: only one).
-   * Each belongs to the only key, or to the key before it. Long ones are copied to the shard before the command runs
-   * (large-values.ts).
+   * The arguments that the command stores unchanged as string values: the index of the first, and the step to the next
+   * (0 if there is only one). Each value belongs to the command's only key, or to the preceding key. Large values are
+   * copied into the shard before the command runs (large-values.ts).
    */
   storedValues?: {
     first: number;
     step: number;
-    /** Returns true if they replace the strings of their keys without a condition. */
+    /** Returns true if, with these arguments, the values unconditionally replace the strings stored at their keys. */
     replaces?(args: Args): boolean;
   };
   /**
-   * The argument with a DUMP payload for its only key. A long one is read in steps before the command runs
-   * (CommandContext.build).
+   * The index of the argument that contains a DUMP payload for the command's only key. A large payload is decoded in
+   * steps before the command runs (CommandContext.build).
    */
   payloadArg?: number;
   /**
-   * Makes `payloadArg` an argument of another format. It is called for a long one before the first step, without
-   * latches.
+   * Supplies the decoder if `payloadArg` is in a format other than DUMP. Called for a large payload before the first
+   * step, without latches.
    */
   payloadSource?: (args: Args) => ValueSource;
   /**
-   * Its reply has the only copy of what it removed (LPOP) or assigned to the client (XREADGROUP). The client gets this
-   * reply even if the journal cannot be written; other writes then reply with an error.
+   * The reply contains the only copy of data that the command removed (LPOP) or assigned to the client (XREADGROUP).
+   * The client receives this reply even if the journal cannot be written, whereas other writes then reply with an
+   * error.
    */
   handsOut?: true;
   /**
-   * No other server can run its records, or effects with its name. The replication stream wraps them
-   * (wrapped-records.ts).
+   * Only Skein can execute records with this command's name, so the replication stream wraps them (wrapped-records.ts).
    */
   isWrapped?: true;
-  /** Further names, in lower case, under which other servers record it. Clients cannot use them. */
+  /** Additional lower-case names under which other servers record this command. Clients cannot use them. */
   recordedAs?: readonly string[];
-  /** It only removes and needs no memory: it runs even if the shard is full. */
+  /** The command only removes data and needs no memory, so it runs even if the shard is full. */
   freesOnly?: true;
   /**
-   * To run again for a blocked client, the command needs the shards of all its keys, not only that of the changed key.
+   * Re-running the command for a blocked client requires the shards of all its keys, not only the shard of the modified
+   * key.
    */
   needsAllKeys?: true;
-  /** It is never forwarded to another thread, because it reads or changes the client (CommandContext.session). */
+  /**
+   * The command is never forwarded to another thread, because it reads or modifies the client's session
+   * (CommandContext.session).
+   */
   runsOnClientThread?: true;
-  /** An attached thread must not run this read: it needs the latest use of a key, key versions, or the client. */
+  /**
+   * An attached thread must not run this read command, because it needs up-to-date key access metadata, key versions,
+   * or the session.
+   */
   needsWorker?: true;
-  /** In cluster mode it runs in an open slot whichever keys are here (MIGRATE). */
+  /**
+   * In cluster mode, the command runs in a slot that is being moved, regardless of which of its keys are on this node
+   * (MIGRATE).
+   */
   movesKeys?: true;
-  /** It runs a script (EVAL, FCALL): the dispatcher runs it as an operation of several commands. */
+  /** The command runs a script (EVAL, FCALL). The dispatcher executes it as an operation of several commands. */
   runsScript?: true;
-  /** It runs the commands queued since MULTI (EXEC). */
+  /** The command runs the commands queued since MULTI (EXEC). */
   runsTransaction?: true;
-  /** After MULTI it is not queued: it runs at once, ends the transaction, or is an error. */
+  /**
+   * Set for commands that are not queued inside MULTI: the command runs immediately, ends the transaction, or is
+   * rejected.
+   */
   duringMulti?: 'runs' | 'ends' | 'refused';
   /**
-   * It runs even on the thread that is running a slow script. Other commands with `allow_busy` wait there until the
-   * script ends.
+   * The command runs even on the thread that is executing a slow script. Other `allow_busy` commands on that thread
+   * wait until the script finishes.
    */
   duringScript?: true;
-  /** RESP2 clients may send it while they have subscriptions. */
+  /** RESP2 clients may send the command while they have subscriptions. */
   forSubscribers?: true;
-  /** While writes are refused, it replies with their error: clients use it to check the server (PING). */
+  /**
+   * While writes are rejected because of a disk error, the command replies with that error, because clients use it as a
+   * health check (PING).
+   */
   reportsDiskErrors?: true;
   /**
-   * It reads the replication stream. So it needs the node that has one, and its reply shows data although it uses no
-   * shard.
+   * The command reads the replication stream. It must therefore run on the node that has the stream, and its reply
+   * reveals data although it latches no shard.
    */
   showsStream?: true;
-  /** CLIENT CACHING still applies to the command after this one. */
+  /** The command does not consume a preceding CLIENT CACHING, which then applies to the next command. */
   keepsCachingChoice?: true;
-  /** It takes a few microseconds for data of any size: only a sample of the calls is timed, as with the flag `fast`. */
+  /**
+   * The command takes a few microseconds regardless of data size, so only a sample of its calls is timed, as with the
+   * `fast` flag.
+   */
   isQuick?: true;
   /**
-   * It treats each key alike (DEL, MSET), so its record can be split by keys. The number of arguments per key, the key
-   * included.
+   * The number of arguments per key, including the key. Set for commands that treat each key independently (DEL, MSET),
+   * so that their records can be split by key.
    */
   argumentsPerKey?: 1 | 2 | 3;
   /**
-   * Key argument `key` is changed in another database (MOVE, COPY). `number` returns that database, or -1 for the
-   * client's own.
+   * For MOVE and COPY: key argument `key` is modified in another database. `number` returns that database, or -1 if it
+   * is the client's selected database.
    */
   otherDatabase?: { key: number; number: (args: Args) => number };
   /** Subcommands, with their short names: 'get', not 'config|get'. */

@@ -5,13 +5,19 @@ import type { CommandInfo } from './command-info.ts';
 
 const QUOTED_BYTES = 128;
 
-/** Returns an argument as text for an error line. Line breaks, which would end the line, become blanks. */
+/**
+ * Returns an argument, truncated to `maxBytes`, for quoting in an error reply. Line breaks, which would terminate the
+ * reply, are replaced with spaces.
+ */
 function quotable(args: Args, index: number, maxBytes: number): string {
   const end = Math.min(args.ends[index], args.starts[index] + maxBytes);
   return args.buf.toString('latin1', args.starts[index], end).replace(/[\r\n]/g, ' ');
 }
 
-/** A pattern for names of commands in lower case, and what to tell a client that sends one. */
+/**
+ * A pattern for the lower-case names of unimplemented commands, and the explanation for a client that sends such a
+ * command.
+ */
 export type MissingCommands = readonly [names: RegExp, reason: string];
 const missingCommands: MissingCommands[] = [
   [/^ts\./, 'Skein has no time series. A sorted set or a stream can keep values by their time'],
@@ -22,8 +28,8 @@ const missingCommands: MissingCommands[] = [
 ];
 
 /**
- * Registers, for this thread, reasons that the error for an unknown command gives if its name matches. ACL rules may
- * name such commands.
+ * Registers unimplemented commands for this thread. The "unknown command" error then includes their explanation, and
+ * ACL rules may name them.
  */
 export function addMissingCommands(missing: readonly MissingCommands[]): void {
   missingCommands.push(...missing);
@@ -42,7 +48,7 @@ export function unknownCommandError(args: Args): string {
   return `ERR unknown command '${name}', with args beginning with: ${shown}`;
 }
 
-/** Returns the error text for an argument 1 that is not a subcommand of the container. */
+/** Returns the error message for the case that argument 1 is not a subcommand of the container. */
 export function unknownSubcommandError(args: Args): string {
   const container = quotable(args, 0, QUOTED_BYTES).toUpperCase();
   return `ERR unknown subcommand '${quotable(args, 1, QUOTED_BYTES)}'. Try ${container} HELP.`;

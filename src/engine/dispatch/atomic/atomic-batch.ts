@@ -1,17 +1,18 @@
 /**
- * Several commands that run as one: EXEC and scripts. The latches of all shards come first, then the commands, then one
- * transaction in the journal.
+ * An atomic batch runs several commands as one operation, for EXEC and scripts. It acquires the latches of all its
+ * shards, runs the commands, and then publishes one transaction to the journal.
  *
- *   beginCollecting, collect … ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches where nothing was changed
+ *   beginCollecting, collect … ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches if nothing was changed
  *
- * `ctx.held` are the shards of the running command, `latched` those of the batch. One object per thread.
+ * `ctx.held` lists the shards of the running command, and `latched` lists the shards of the whole batch. There is one
+ * instance per thread.
  *
- * Invariant 1: until latchCollected returns DONE no latch is held. After BUSY or GATE the caller collects again
- *              (rule "wait without latches", rule "decide under the latch").
- * Invariant 2: nested commands use latched shards only. All see the same time (rule "time per shard"), and none waits
- *              (rule "scripts can be undone").
- * Invariant 3: records of nested commands stay staged until `end`, which publishes those of all shards together
- *              (rule "closed records").
+ * Invariant 1: no latch is held until latchCollected returns DONE. After BUSY or GATE the caller collects the shards
+ * again (rule "wait without latches", rule "decide under the latch").
+ * Invariant 2: nested commands use only latched shards. They all see the same time (rule "time per shard"), and never
+ * wait (rule "scripts can be undone").
+ * Invariant 3: the records of nested commands stay staged until `end`, which publishes them for all shards together
+ * (rule "closed records").
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -34,20 +35,20 @@ const LOCKS = INTEREST.locks;
 const NEWEST_MS = SHARD_F64.newestMs;
 
 /**
- * Holds the latches of several shards over the commands of an EXEC or a script, and publishes their records as one
- * transaction.
+ * Holds the latches of several shards for the duration of an EXEC or a script, and publishes the records of its
+ * commands as one transaction.
  */
 export class AtomicBatch {
   /** The latched shards, in the first `latchedCount` elements. */
   readonly latched: Int32Array;
   latchedCount = 0;
-  /** `runNested` has refused a write of a locked key. A script that can be undone waits instead. */
+  /** True if `runNested` rejected a write to a locked key. A script that can be undone then rolls back and waits. */
   hasMetLock = false;
-  /** The messages that a transaction holds back until its commit, or null if no commit can fail. */
+  /** The pub/sub messages that a transaction defers until its commit, or null if commits cannot fail. */
   messages: TransactionMessages | null = null;
-  /** The thread's count of changes when the batch began. */
+  /** The value of this thread's COUNTER.changes when the batch began. */
   private changesBefore = 0;
-  /** The state in which the running batch was admitted. */
+  /** The server state in which the running batch was admitted. */
   private gateBits = 0;
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -78,8 +79,8 @@ export class AtomicBatch {
   }
 
   /**
-   * Marks the shards that a command will use, and keeps the location of its key in `args`. Marks all shards if they are
-   * not known before the command runs. Needs no latches.
+   * Adds the shards that a command will use to `marks`, or all shards if they are unknown until the command runs. For a
+   * single-key command, also caches the key's hash and shard in `args`. Needs no latches.
    */
   markShards(command: Command, args: Args, marks: ShardSet): void {
     if (command.run === null && !command.isScript) return;
@@ -89,7 +90,7 @@ export class AtomicBatch {
         marks.add(args.keyShard);
       return;
     }
-    // A script can use any key, and EXEC cannot be undone to get more latches.
+    // Mark all shards: a script can use any key, and EXEC cannot roll back in order to acquire more latches.
     if (command.reach !== REACH.keys || command.isScript) {
       for (let shard = 0; shard < this.shards; shard++) marks.add(shard);
       return;
@@ -99,8 +100,8 @@ export class AtomicBatch {
   }
 
   /**
-   * Takes the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has
-   * happened, and the caller collects again. The other arguments are those of `Executor.acquire`.
+   * Acquires the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has
+   * changed, and the caller must collect the shards again. For the other parameters, see `Executor.acquire`.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, ctx } = this;
@@ -122,7 +123,7 @@ export class AtomicBatch {
     return DONE;
   }
 
-  /** Returns true if the shard is latched, or before `latchCollected` if it is collected. */
+  /** Returns true if the shard is latched or, before `latchCollected`, if it has been collected. */
   holds(shard: number): boolean {
     return this.latchedSet.has(shard);
   }
@@ -146,10 +147,10 @@ export class AtomicBatch {
   }
 
   /**
-   * Runs one command of the batch. Returns DONE or NEEDS_LATCHES. If the command fails before its first change, the
-   * reply is the error, and the changes of the commands before it stay. Scripts can undo the whole batch
-   * (rule "scripts can be undone"): they capture the arenas of `latched` after latchCollected, and restore them before
-   * releaseLatches.
+   * Runs one command of the batch. Returns DONE, or NEEDS_LATCHES if the command uses a shard that is not latched. If
+   * the command fails before its first change, its reply is the error, and the changes of earlier commands are kept.
+   * Scripts can undo the whole batch (rule "scripts can be undone"): they capture the arenas of `latched` after
+   * latchCollected, and restore them before releaseLatches.
    */
   runNested(
     command: Command,
@@ -170,7 +171,7 @@ export class AtomicBatch {
     }
     for (let i = 0; i < ctx.heldCount; i++) if (!this.latchedSet.has(ctx.held[i])) return NEEDS_LATCHES;
     ctx.beginNextOfBatch(args, db, noTouch);
-    // A script has a reply buffer of its own, whose limit is that of the command's budget.
+    // Switch to the caller's reply buffer: a script has its own, and the command's budget uses that buffer's limit.
     ctx.reply = reply;
     this.hasMetLock = this.hasLocks && executor.locks.stopCommand(command, args);
     if (this.hasMetLock) reply.error(KEY_IS_MOVING);
@@ -184,25 +185,26 @@ export class AtomicBatch {
       const shard = this.executor.router.route(command, args, db);
       return shard < SEVERAL_SHARDS ? routeError(shard) : null;
     } catch (error) {
-      // Some commands parse their arguments to find their shards. That changes no data, so the batch can go on.
+      // Some commands parse their arguments to find their shards, which can throw. No data has changed, so the batch
+      // continues.
       return exceptionError(command.fullName, error);
     }
   }
 
-  /** MIGRATE has locked a key in a latched shard. */
+  /** True if MIGRATE has locked a key in a latched shard. */
   get hasLocks(): boolean {
     return (this.ctx.listening & LOCKS) !== 0;
   }
 
-  /** Ends a batch that has changed nothing, and must wait for a locked key. */
+  /** Releases the latches of a batch that has changed nothing and must wait for a locked key. Returns BUSY. */
   waitForLocks(): ExecutionResult {
     this.releaseLatches();
     return BUSY;
   }
 
   /**
-   * Returns true if the routed command stays in the region of the batch. The gate has seen only the keys that the batch
-   * declares.
+   * Returns true if the routed command stays within the batch's region. This is checked here because the gate saw only
+   * the keys that the batch declared.
    */
   private staysInRegion(command: Command): boolean {
     const { ctx } = this;
@@ -211,9 +213,9 @@ export class AtomicBatch {
   }
 
   /**
-   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). Returns false if
-   * one was busy, and nothing has changed. A shard cannot join a batch whose time is before its own, or ahead of the
-   * clock (rule "time per shard").
+   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). On failure,
+   * returns false and holds the same latches as before. Besides a busy latch, it fails if the batch's time is earlier
+   * than the shard's time or ahead of the clock (rule "time per shard").
    */
   tryLatchMore(shards: Int32Array, count: number): boolean {
     const { latched, latchedSet } = this;
@@ -227,11 +229,11 @@ export class AtomicBatch {
       if (!this.executor.time.canJoin(shard, this.ctx.nowMs)) return this.releaseFrom(before);
       if (this.isSettling(shard)) return this.releaseFrom(before);
     }
-    // A script without keys held no latch so far, so a replica or a pause may have come
+    // A script without keys has held no latch so far, so a replica may have connected or a pause may have started
     // (rule "decide under the latch").
     if (before === 0 && !(this.executor.isStateUnchanged(this.gateBits) && this.ctx.isCurrent()))
       return this.releaseFrom(0);
-    // The slot table changes without latches.
+    // Recheck the state even though latches are held, because the slot table changes without latches.
     if (this.ctx.splitsBySlot && !this.executor.isStateUnchanged(this.gateBits)) return this.releaseFrom(before);
     if (before === 0) this.ctx.counters[COUNTER.latchHolds]++;
     const clock = this.executor.usageBits();
@@ -270,12 +272,12 @@ export class AtomicBatch {
     return journalled;
   }
 
-  /** Ends a batch whose changes have been undone for good. */
+  /** Ends a batch whose changes were undone and that will not be retried. */
   abandon(): void {
     const { ctx } = this;
     this.holdAllLatched();
-    // An undone FLUSHALL or SWAPDB has marked blocked clients as ready, and they must look at their keys before the
-    // release.
+    // An undone FLUSHALL or SWAPDB may have marked blocked clients as ready. Recheck their keys before releasing the
+    // latches.
     if (ctx.listening !== 0) ctx.listeners!.touched(ctx);
     this.releaseLatches();
   }

@@ -1,22 +1,22 @@
-/**
- * Takes back the changes of an atomic batch while it still holds its latches: those in the shards, and the staged
- * records.
- */
+/** Rolls back an atomic batch while it still holds its latches: restores the shards and discards the staged records. */
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { AtomicBatch } from './atomic-batch.ts';
 
 /**
- * Captures the latched shards of an AtomicBatch. After `begin`, the caller must call `keep` or `undo` before it
- * releases the latches.
+ * Keeps an undo log for each latched shard of an AtomicBatch. After `begin`, the caller must call `keep` or `undo`
+ * before it releases the latches.
  */
 export class BatchUndo {
   private readonly ctx: CommandContext;
   private readonly batch: AtomicBatch;
   private readonly logs: readonly UndoLog[];
   private readonly oldRoots: readonly Int32Array[];
-  /** The counters at `begin`. What has expired comes back with an undo, and is counted when it is removed again. */
+  /**
+   * The expiry counters at `begin`. An undo restores expired keys and fields, which are counted when they are deleted
+   * again, so `undo` resets the counters to these values.
+   */
   private expiredKeys = 0;
   private expiredFields = 0;
 
@@ -34,7 +34,7 @@ export class BatchUndo {
     return bytes;
   }
 
-  /** Captures all latched shards. `keep` or `undo` must follow before the latches are released. */
+  /** Starts undo logging for all latched shards. `keep` or `undo` must follow before the latches are released. */
   begin(): void {
     this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];
     this.expiredFields = this.ctx.counters[COUNTER.expiredFields];
@@ -42,7 +42,7 @@ export class BatchUndo {
     for (let i = 0; i < this.batch.latchedCount; i++) this.capture(this.batch.latched[i]);
   }
 
-  /** Captures a shard that the batch has latched after `begin`. */
+  /** Starts undo logging for one shard. Call it for each shard that the batch latches after `begin`. */
   capture(shard: number): void {
     this.logs[shard].begin();
     this.ctx.spaces[shard].sizes.beginUndoable();
@@ -61,7 +61,7 @@ export class BatchUndo {
     }
   }
 
-  /** Restores the latched shards as they were captured. */
+  /** Restores the latched shards to their state at the start of undo logging, and discards the staged records. */
   undo(): void {
     const { batch, ctx } = this;
     for (let i = 0; i < batch.latchedCount; i++) {

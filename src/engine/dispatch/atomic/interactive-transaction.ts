@@ -40,7 +40,7 @@ export interface InteractiveTransactionDeps {
   runCommand(session: Session, command: Command, args: Args, reply: ReplyWriter): void;
 }
 
-/** Runs one interactive transaction at a time. One object per thread. */
+/** Runs one interactive transaction at a time. There is one instance per thread. */
 export class InteractiveTransaction implements OpenTransaction {
   readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
   abortReason: string | null = null;
@@ -144,7 +144,10 @@ export class InteractiveTransaction implements OpenTransaction {
     return `ERR ${name} is not allowed in a transaction. Run it before or after the transaction`;
   }
 
-  /** Charges a write to the limits that also apply to the queue of MULTI. Returns false after an abort. */
+  /**
+   * Charges a write against the size and heap limits that also apply to a MULTI queue. Returns false if the transaction
+   * is aborted.
+   */
   private reserveWrite(args: Args): boolean {
     const { heap, multi } = this.session;
     this.writtenBytes += args.ends[args.count - 1] - args.starts[0];

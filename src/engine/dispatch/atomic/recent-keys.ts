@@ -1,6 +1,7 @@
 /**
- * Hash and shard of the keys that scripts have used lately. A script declares a key and then uses it several times, and
- * the scripts of a queue use the same keys for every job. Comparing a key is faster than computing its hash and slot.
+ * Caches the hash and shard of keys that scripts have used recently. A script declares a key and then uses it several
+ * times, and the scripts of a job queue use the same keys for every job. Comparing a key is faster than computing its
+ * hash and slot.
  *
  *   an entry, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
  */
@@ -17,9 +18,7 @@ const LAST = 3;
 const BYTES = 4;
 const MAX_BYTES = (ENTRY_WORDS - LAST) * 4;
 
-/**
- * One thread's cache, in which a key replaces any other at its index. Keys below 4 bytes or above MAX_BYTES bypass it.
- */
+/** One thread's direct-mapped cache. Keys shorter than 4 bytes or longer than MAX_BYTES bypass it. */
 export class RecentKeys {
   private readonly router: Pick<ShardRouter, 'locateAhead'>;
   private readonly words = new Int32Array(ENTRY_WORDS << INDEX_BITS);
@@ -40,7 +39,7 @@ export class RecentKeys {
     const last = view.getInt32(end, true);
     const entry = (Math.imul(last ^ length, 0x9e3779b1) >>> (32 - INDEX_BITS)) * ENTRY_WORDS;
     let difference = (words[entry + LENGTH] ^ length) | (words[entry + LAST] ^ last);
-    // One loop compares the key and stores it.
+    // A single loop compares the key with the cache entry and overwrites the entry.
     for (let at = start, to = entry + BYTES; at < end; at += 4, to++) {
       const word = view.getInt32(at, true);
       difference |= words[to] ^ word;

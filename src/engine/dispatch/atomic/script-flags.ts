@@ -1,4 +1,4 @@
-/** The flags of a script's shebang line, as the gate needs them. */
+/** Derives the command flags that the gate checks from the flags in a script's shebang line. */
 
 import type { Args } from '../../../resp/args.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
@@ -10,8 +10,9 @@ import { shaOfArgument } from '../../scripting/script-sha.ts';
 const NO_WRITES = 'no-writes';
 
 /**
- * Returns the flags of a command. A script with the flag `no-writes` replicates nothing, so CLIENT PAUSE WRITE does not
- * delay it. One that declares its flags without that one is a write, so EXEC is refused as a whole where writes are.
+ * Returns a command's flags, adjusted for its script. A script with the flag `no-writes` loses `may_replicate`, so
+ * CLIENT PAUSE WRITE does not delay it. A script that declares flags but not `no-writes` gains `write`, so an EXEC that
+ * contains it is rejected as a whole whenever writes are rejected.
  */
 export function flagsWithScript(runtime: ScriptRuntime, command: CommandInfo, args: Args): number {
   const { isScript, flagBits } = command;

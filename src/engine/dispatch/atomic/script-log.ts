@@ -1,12 +1,17 @@
-/** Takes the lines of redis.log to the server's log. */
+/** Writes the output of `redis.log` to the server log. */
 import type { ServerContext } from '../../api/session/session.ts';
 
-/** The levels, by the number that redis.log gets. The setting loglevel has the same order. */
+/** The log levels, indexed by the level argument of `redis.log`. The setting `loglevel` uses the same order. */
 const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const;
-/** Another thread writes the lines. A loop could make them faster than that, and they would pile up in memory. */
+/**
+ * The rate limit. Another thread writes the log, and a script loop could produce lines faster than that thread writes
+ * them, so they would accumulate in memory.
+ */
 const MAX_LINES_PER_SECOND = 10_000;
 
-/** Drops lines below `loglevel`, and those beyond MAX_LINES_PER_SECOND, of which it warns once in that second. */
+/**
+ * Drops lines below `loglevel` and lines beyond MAX_LINES_PER_SECOND. Warns once in each second that exceeds the limit.
+ */
 export class ScriptLog {
   private readonly server: ServerContext;
   private secondBeganMs = Number.NEGATIVE_INFINITY;

@@ -2,15 +2,15 @@
  * Runs EVAL and FCALL on the client's thread, as one atomic batch of the commands that the script calls
  * (rule "scripts can be undone").
  *
- *   latch the shards of the declared keys ──► run ──► a command needs another shard ──► try its latch ──► free: go on
- *         ▲                                                                                   └──► busy: end the script, undo its changes, release
- *         └────────────────── begin again with all latches, also the next time ◄──────────────────┘
+ *   latch the shards of the declared keys ──► run ──► a command needs another shard ──► try its latch ──► free: continue
+ *         ▲                                                                                   └──► busy: abort the script, undo its changes, release
+ *         └────────────────── restart with all latches, also in future calls ◄────────────────────┘
  *
- * Invariant 1: while not all shards are latched, every change can be undone: by an UndoLog and the saved roots of each
- *              latched shard, and by discarding the staged records. What cannot be undone (PUBLISH) runs only with all
- *              latches.
+ * Invariant 1: unless all shards are latched, every change can be undone, by restoring the UndoLog and the saved roots
+ * of each latched shard and discarding the staged records. A command that cannot be undone (PUBLISH) runs only with all
+ * latches.
  * Invariant 2: after `call` has returned false, the script calls no further command.
- * Invariant 3: as in EXEC, no command waits, and all see the same time.
+ * Invariant 3: as in EXEC, no command waits, and all commands see the same time.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -57,11 +57,11 @@ const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 const NO_WRITES = 'ERR Write commands are not allowed from read-only scripts.';
 const STALE_COMMAND = 'ERR Can not execute the command on a stale replica';
 const NO_ARGUMENTS = 'ERR Please specify at least one argument for this redis lib call';
-/** Redis has this text for FUNCTION KILL, too. */
+/** Redis sends this same message after FUNCTION KILL. */
 const KILLED = 'ERR Script killed by user with SCRIPT KILL...';
-/** The names of the scripts that are remembered for using undeclared keys may be this long together. */
+/** The maximum total length of the names in `undeclared`, the set of scripts known to use undeclared keys. */
 const MAX_UNDECLARED_LENGTH = 400_000;
-/** Only the end of a longer source is searched for the line of an error. */
+/** `lineOfTailCall` searches only this many bytes at the end of a script's source. */
 const MAX_SEARCHED_BYTES = 256 * 1024;
 const FIRST_KEY = 3;
 const SHA_DIGITS = 40;
@@ -74,13 +74,13 @@ interface Called {
   isFunction: boolean;
   keys: number;
   mayWrite: boolean;
-  /** It may write although maxmemory is exceeded. */
+  /** True if the script may write even when maxmemory is exceeded. */
   ignoresMemory: boolean;
-  /** It may use keys of several slots even where keys are split by slot. */
+  /** True if the script may use keys of several slots even when the keyspace is partitioned by slot. */
   crossesSlots: boolean;
 }
 
-/** What the name of a script command tells. */
+/** The properties implied by the name of a script command, such as EVALSHA_RO or FCALL. */
 interface CallForm {
   readonly isFunction: boolean;
   readonly isSha: boolean;
@@ -100,14 +100,14 @@ export class Scripts implements ScriptHost {
   private readonly server: ServerContext;
   private readonly executor: Executor;
   private readonly atomicBatch: AtomicBatch;
-  /** It is null if no client runs the scripts. */
+  /** Handles CLIENT ONCE and CLIENT SNAPSHOT. Null if these scripts are not run by clients. */
   private readonly modes: SessionModes | null;
   private readonly runtime: ScriptRuntime;
   private readonly facts: GateFacts;
   private readonly counters: Float64Array;
   private readonly calls: CallStatistics;
   private readonly batchUndo: BatchUndo;
-  /** Scripts that use keys which they do not declare: they run with all latches. */
+  /** The names of scripts known to use undeclared keys. These scripts start with all latches. */
   private readonly undeclared = new Set<string>();
   private undeclaredLength = 0;
   private readonly scriptLog: ScriptLog;
@@ -123,15 +123,15 @@ export class Scripts implements ScriptHost {
   private session: Session | null = null;
   private called: Called | null = null;
   private calledArgs: Args | null = null;
-  /** The data may be old: only commands with the flag `stale` may run. */
+  /** True if the data may be stale, so that only commands with the flag `stale` may run. */
   private isStale = false;
   private undoable = false;
   private restart = false;
-  /** It has called a command that may write. The field keeps its value until the next script. */
+  /** True if the script has called a write command. The value remains valid until the next script starts. */
   wrote = false;
-  /** It has read keys that are tracked for the client. */
+  /** True if the script has read keys that are tracked for client-side caching. */
   private reads = false;
-  /** The last script returned the error of a command, which is counted already. */
+  /** True if the last script's reply is an error from one of its commands, which errorstats has already counted. */
   isErrorCounted = false;
 
   constructor(parts: {
@@ -210,7 +210,7 @@ export class Scripts implements ScriptHost {
     return DONE;
   }
 
-  /** Runs a script in EXEC, which has all latches. */
+  /** Runs a script inside EXEC, which already holds all latches. */
   runInside(session: Session, command: Command, args: Args, reply: ReplyWriter): void {
     this.isErrorCounted = false;
     const called = this.resolve(command, args);
@@ -228,11 +228,12 @@ export class Scripts implements ScriptHost {
   }
 
   /**
-   * Collects the shards of the declared keys. A script without keys begins without a latch, because many such scripts
-   * use no key. Returns true if the script should take all latches instead, which saves its undo log.
+   * Collects the shards of the declared keys. A script without keys starts without a latch, because many such scripts
+   * access no key. Returns true if the script should take all latches instead, which makes an undo log unnecessary.
    *
-   * Two scripts with k of n shards each are disjoint with a probability of about e^(-k²/n). From k² = 2n on that is
-   * below 14 %, so such scripts hardly ever run in parallel. The scripts of a job queue declare a dozen keys.
+   * Two scripts that each use k of n shards are disjoint with a probability of about e^(-k²/n). For k² ≥ 2n that is
+   * below 14 %, so such scripts would rarely run in parallel anyway. Job queue scripts, for example, declare a dozen
+   * keys.
    */
   private collectDeclared({ keys, mayWrite }: Called, args: Args): boolean {
     const { atomicBatch } = this;
@@ -279,8 +280,8 @@ export class Scripts implements ScriptHost {
 
   private add(sha: string, source: Buffer): ScriptHeader | string {
     const { ctx } = this.executor;
-    // Redis before version 7 follows an EVAL with EVALSHA in its files and its stream, however many scripts come
-    // between them.
+    // Never evict a script that comes from a record: Redis before version 7 writes EVALSHA after an earlier EVAL to its
+    // AOF and replication stream, no matter how many other scripts come in between.
     const isLoaded = ctx.obeysUpstream || ctx.replaysRecords;
     return this.runtime.add(sha, source, {
       isLoaded,
@@ -326,8 +327,8 @@ export class Scripts implements ScriptHost {
   }
 
   /**
-   * As in Redis, a script that has read any key has read all keys that it declares. Other keys that it read are
-   * tracked, too.
+   * Tracks all declared keys for client-side caching. As in Redis, a script that read any key counts as having read all
+   * keys that it declares. Undeclared keys that it read are tracked as well.
    */
   private trackDeclared(called: Called, args: Args): void {
     const { executor } = this;
@@ -386,8 +387,8 @@ export class Scripts implements ScriptHost {
   }
 
   /**
-   * Returns the last line with a tail call (`return redis.call(…)`), or 0. The engine does not know the line of such a
-   * call.
+   * Returns the number of the last source line with a tail call (`return redis.call(…)`), or 0. Used for error
+   * messages, because the script engine has no line number for a tail call.
    */
   private lineOfTailCall({ isFunction, name }: Called): number {
     const source = isFunction ? this.runtime.libraries.codeOf(name) : this.runtime.sourceOf(name);
@@ -428,7 +429,7 @@ export class Scripts implements ScriptHost {
     const began = this.calls.beginCall(session, command, args, CALLER.script);
     if (command.isWrite && !this.markWrite()) return false;
     if (command.session !== null) {
-      // A published message cannot be undone.
+      // A published message cannot be undone, so restart the script with all latches first.
       if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
       runNestedSessionCommand(session, command, args, reply);
     } else if (!this.runData(command, args, reply)) return this.startAgain();
@@ -444,7 +445,7 @@ export class Scripts implements ScriptHost {
     if (ctx.reads !== null && ctx.reads.readerWorker >= 0 && (command.flagBits & FLAG.readonly) !== 0)
       this.reads = true;
     if (command.firstKey > 0 && command.firstKey < args.count) this.recentKeys.locate(args, command.firstKey);
-    // Inside EXEC, the replies of earlier commands may still wait for their long values.
+    // Inside EXEC, the replies of earlier commands may have pinned large values that must not be copied yet.
     const { pinned } = executor.large;
     let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
     if (outcome === NEEDS_LATCHES) {
@@ -484,7 +485,7 @@ export class Scripts implements ScriptHost {
     return false;
   }
 
-  /** Notes that the script writes. Returns false if it was killed a moment ago. */
+  /** Marks the script as having written, after which it cannot be killed. Returns false if it has just been killed. */
   private markWrite(): boolean {
     return (this.wrote ||= this.runtime.store.markWrite(this.server.thread));
   }
@@ -504,9 +505,9 @@ export class Scripts implements ScriptHost {
     const changes = command.isWrite || (command.flagBits & FLAG.may_replicate) !== 0;
     if (changes && !called.mayWrite) return NO_WRITES;
     let flags = command.flagBits & (FLAG.write | FLAG.denyoom);
-    // After its first write a script is not stopped for lack of memory.
+    // After its first write, a script is no longer subject to maxmemory errors.
     if (called.ignoresMemory || this.wrote) flags &= ~FLAG.denyoom;
-    // A script of the master has run there already, so nothing refuses its writes.
+    // A script from the master has already run there, so its writes must not be rejected.
     if (flags === 0 || this.executor.ctx.obeysUpstream) return null;
     const { ctx, memory } = this.executor;
     const refusal = refuseByFlags(flags | FLAG.stale, this.facts, this.stateBits());
@@ -520,8 +521,8 @@ export class Scripts implements ScriptHost {
   }
 
   /**
-   * Mutes or unmutes the replication stream. The journal always has the commands: a later record could fail without
-   * them, and the data set would not load.
+   * Turns replication of the script's commands on or off (`redis.set_repl`). The commands are always written to the
+   * journal: without them a later record could fail, and the data set would not load.
    */
   setReplicated(on: boolean): void {
     const { stream } = this.executor.ctx.records;
@@ -529,7 +530,7 @@ export class Scripts implements ScriptHost {
   }
 
   runsOn(): boolean {
-    // Without a session a library is being loaded, and the engine limits its time.
+    // No session means that a function library is being loaded. The script engine enforces that time limit itself.
     if (this.session === null) return true;
     this.whileRunning();
     return !this.runtime.store.isKilled(this.server.thread);
@@ -542,7 +543,7 @@ export class Scripts implements ScriptHost {
   /** Publishes name and arguments of the running script, for FUNCTION STATS. */
   describe(): void {
     const args = this.calledArgs!;
-    // The description has no space for more words, or for longer ones.
+    // The shared description buffer cannot hold more or longer arguments than this.
     const words = Array.from({ length: Math.min(args.count, TEXT_BYTES / 3) | 0 }, (_, i) =>
       args.textPrefix(i, TEXT_BYTES),
     );
@@ -569,7 +570,7 @@ export class Scripts implements ScriptHost {
     if (this.undoable) this.batchUndo.capture(shard);
   }
 
-  /** Makes the script begin with all latches from now on. */
+  /** Adds the script to `undeclared`, so that it starts with all latches from now on. */
   private remember(name: string): void {
     if (this.undeclaredLength > MAX_UNDECLARED_LENGTH) {
       this.undeclared.clear();

@@ -2,12 +2,12 @@
  * MULTI … EXEC: queues the commands, and runs them as one atomic batch on the client's thread.
  *
  *   collect the shards of all commands and watched keys ──► latch them, all or none ──► was a watched key modified? then reply null
- *   ──► end the watches ──► run command after command ──► publish one transaction, notify clients, release
+ *   ──► remove the watches ──► run the commands in order ──► publish one transaction, notify clients, release
  *
  * Invariant 1: a transaction that waits for latches holds none and has changed nothing (rule "wait without latches",
- *              rule "decide under the latch").
- * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs
- *              there after the latches are released, and its reply is put in its place later (ReplyWithGaps).
+ * rule "decide under the latch").
+ * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs on
+ * that thread after the latches are released, and its reply is inserted into EXEC's reply later (ReplyWithGaps).
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -36,21 +36,27 @@ const NO_BYTES = Buffer.alloc(0);
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
 
-/** Returns the error for the case that EXEC itself is refused. */
+/** Returns the EXECABORT error for an EXEC that is itself rejected with the error `refusal`. */
 export function execRefused(refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
 }
 
-/** Lets an EXEC end at a command and take back the commands before it. All methods are called under the latches. */
+/**
+ * A hook that can abort an EXEC after any command and roll back the commands so far. All methods are called under the
+ * latches.
+ */
 export interface TransactionGuard {
   begin(transaction: Transaction): void;
-  /** Judges the command whose reply begins at `replyAt`. After false `undo` follows, else at the end `keep`. */
+  /**
+   * Inspects the command whose reply begins at `replyAt`. Returning false aborts the transaction, and `undo` is called.
+   * If all commands are accepted, `keep` is called.
+   */
   accepts(command: Command, replyAt: number): boolean;
   keep(): void;
   undo(): void;
 }
 
-/** A position in the reply of EXEC whose answer comes later. */
+/** A position in EXEC's reply where the reply of an asynchronous command is inserted later. */
 interface Gap {
   readonly position: number;
   readonly isDeferred: boolean;
@@ -67,8 +73,8 @@ class ReplyWithGaps implements SplicedReply {
   private expectsDeferred = false;
 
   /**
-   * `pieces` has the reply before, between and after the gaps. `shards` are the shards that it shows, and `changed` is
-   * as in Transactions.
+   * `fragments` contains the reply bytes before, between and after the gaps. `shards` are the shards whose data the
+   * reply reflects. For `changed`, see Transactions.changed.
    */
   constructor(
     executor: Executor,
@@ -127,11 +133,11 @@ export class Transactions {
   private readonly facts: GateFacts;
   /** Created at its first use, because only embedded servers need it. */
   private interactive: InteractiveTransaction | null = null;
-  /** The command that EXEC runs. */
+  /** The arguments of the queued command that EXEC is currently running. */
   private readonly args = new Args();
   /** The gaps in the reply of the running EXEC. */
   private gaps: Gap[] = [];
-  /** Commands of the running EXEC whose replies acknowledge a change. */
+  /** The indexes of the commands in the running EXEC whose replies acknowledge a change. */
   private changed: number[] = [];
 
   constructor(parts: {
@@ -158,16 +164,15 @@ export class Transactions {
     this.atomicBatch.markShards(command, args, transaction.shards);
     transaction.queue(command, args, flags);
     if (command.session !== null) transaction.db = databaseAfter(session, command, args, transaction.db);
-    // `args` is used again for the next command.
+    // Clear the cached key location, because `args` is reused for the next command.
     args.located = 0;
     this.server.clients.setQueued(session.record, transaction.count, transaction.bytes);
     this.reply.queued();
   }
 
   /**
-   * Runs EXEC. After DONE the reply is in the buffer, or `session.spliced` completes it. BUSY and GATE are as in
-   * `Executor.execute`, and so are `gateBits` and `attempt`. A transaction that its `guard`
-   * undoes has no reply.
+   * Runs EXEC. After DONE, the reply is in the reply buffer, or `session.spliced` completes it later. For BUSY, GATE,
+   * `gateBits` and `attempt`, see `Executor.execute`. A transaction that `guard` rolls back writes no reply.
    */
   run(
     session: Session,
@@ -191,7 +196,7 @@ export class Transactions {
     if (atomicBatch.hasLocks && executor.locks.stopTransaction(transaction)) return atomicBatch.waitForLocks();
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
-    // The null reply shows that a watched key has changed.
+    // The null reply reveals that a watched key has changed, so it must wait until that change is durable.
     if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
     watches.endLatched(session);
     if (modes?.answers(reply)) {
@@ -209,7 +214,7 @@ export class Transactions {
       modes?.finish(reply, mark, this.gaps.length === 0);
       if (!atomicBatch.end(reply, exec, mark)) this.changed = [];
       session.applyDeferredSettings();
-      // The connection of a cut reply is closed, and does not wait for the missing parts.
+      // A truncated reply closes the connection, so there is no need to wait for the gaps to be filled.
       if (this.gaps.length > 0 && !reply.isCut) this.detachReply(session, mark);
       else executor.batch.written.addElements(mark, this.changed);
     }
@@ -266,15 +271,15 @@ export class Transactions {
     else guard!.undo();
     session.parked = parked;
     session.isExecuting = false;
-    // Long arguments must not stay in memory.
+    // Drop the references, so that large arguments can be garbage-collected.
     args.buf = NO_BYTES;
     args.shrink(0);
     return isAccepted;
   }
 
   /**
-   * Returns true if the reply of the last command acknowledges a change. It does not if it hands out data, as LPOP
-   * does.
+   * Returns true if the last command's reply acknowledges a change. A reply that delivers removed data, as with LPOP,
+   * does not count.
    */
   private hasChanged(command: Command): boolean {
     const { ctx } = this.executor;
@@ -282,7 +287,7 @@ export class Transactions {
     return command.run !== null && command.isWrite && !command.handsOut && (ctx.dirty > 0 || ctx.hasExplicitEffects);
   }
 
-  /** Runs a queued command. Returns false if the client may no longer run it. */
+  /** Runs a queued command. Returns false if the client's ACL permissions no longer allow it. */
   private runCommand(session: Session, command: Command, args: Args, reply: ReplyWriter): boolean {
     const { atomicBatch, calls } = this;
     const start = reply.pos;
@@ -304,7 +309,7 @@ export class Transactions {
     return refusal === null;
   }
 
-  /** Removes a reply with gaps from the buffer; the session waits for the missing parts. */
+  /** Moves a reply with gaps from the reply buffer to `session.spliced`, where it waits for the missing replies. */
   private detachReply(session: Session, mark: number): void {
     const { reply, executor, changed } = this;
     const gaps = this.gaps.splice(0);

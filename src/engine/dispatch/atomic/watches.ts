@@ -1,6 +1,6 @@
 /**
- * The keys that the clients of one thread WATCH. A watch that has ended has no effect any more; it is removed from the
- * interest table later.
+ * The keys that the clients of one thread WATCH. A watch stops having any effect as soon as it ends, but may be removed
+ * from the interest table later.
  */
 
 import {
@@ -15,14 +15,15 @@ import type { Session } from '../../api/session/session.ts';
 import type { WatchedKey, WatchedKeys } from '../../api/session/waiting.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
 
-/** The max number of watches that EXEC removes under its latches. */
+/** The maximum number of watches that EXEC removes while it holds its latches. */
 const MAX_LATCHED = 64;
 /**
- * The memory of a watch besides its key. Most of it is in the interest table, which one client must not fill either.
+ * The bytes charged to the session per watch, in addition to its key. Most of this memory is in the interest table, but
+ * it is charged anyway so that one client cannot fill that table.
  */
 const WATCH_BYTES = 192;
 
-/** Enters the watches of sessions in the interest tables of the shards, and charges them to the sessions' heap. */
+/** Registers the watches of sessions in the shards' interest tables, and charges them to each session's heap budget. */
 export class Watches implements WatchedKeys {
   readonly tables: readonly InterestTable[];
   private readonly latches: readonly Latch[];

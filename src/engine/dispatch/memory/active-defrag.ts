@@ -1,10 +1,11 @@
 /**
- * Active defragmentation: decides when a shard gets a pass (src/storage/keyspace/defrag-pass.ts), and how much time
- * that may take.
+ * Active defragmentation: decides when to run a pass over a shard (src/storage/keyspace/defrag-pass.ts), and how much
+ * CPU time the pass may use.
  *
- * The *waste* of a shard is the bytes of its used pages that are in no live block. No pass removes all of it: each size
- * class has a slab that is being filled, and slabs that are almost full stay. So after a pass that gained little, the
- * waste is the shard's *floor*, and only what comes on top counts as fragmentation.
+ * A shard's *waste* is the number of bytes in its used pages that belong to no live block. No pass removes all waste,
+ * because each size class has a partially filled slab, and almost full slabs are left alone. So after a pass that
+ * gained little, the remaining waste becomes the shard's *floor*, and only waste above the floor counts as
+ * fragmentation.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
@@ -15,22 +16,23 @@ import { INTEREST, LOADING_BITS, SHARD, STATE } from '../../../storage/shard/sha
 import { COUNTER } from '../../stats/server-counters.ts';
 import { SPIN_MICROS } from '../command-latches.ts';
 
-/** A tick begins no further step after this time. */
+/** The time budget of a tick. No new step starts after it has elapsed. */
 const TICK_MS = 1;
-/** The max number of blocks per acquisition of the latch. They take some tens of microseconds. */
+/** The maximum number of blocks per latch acquisition. Processing that many takes some tens of microseconds. */
 const MAX_BLOCKS_PER_STEP = 128;
 /**
- * During a snapshot a move can take far longer: it changes a page of a table or heap, which is then copied as a whole.
+ * The limit during a snapshot, when moving a block can take far longer: the move modifies a page of a table or heap,
+ * and copy-on-write then copies the whole page.
  */
 const MAX_CAPTURED_BLOCKS_PER_STEP = 16;
 /** A pass has gained little if it has freed less than this share of the waste. */
 const MIN_GAIN = 1 / 8;
 /**
- * Snapshots keep the blocks that move. Beyond this share of snapshot-memory the passes wait, so that the rest is left
- * to the clients.
+ * Snapshots retain the old copies of moved blocks. Passes pause once snapshots use this fraction of snapshot-memory, to
+ * leave the rest for client writes.
  */
 const SNAPSHOT_SHARE = 1 / 4;
-/** What one step can add to the memory of snapshots, roughly. */
+/** A rough estimate of how much one step can add to the memory retained by snapshots. */
 const STEP_BYTES = 2 ** 20;
 const STOP_BITS = LOADING_BITS | STATE.briefLoad | STATE.shuttingDown;
 
@@ -41,7 +43,7 @@ export interface ActiveDefragDeps {
   counters: Float64Array;
   /** Returns true if this thread owns the shard. */
   owns: (shard: number) => boolean;
-  /** Returns true if the shard alone is being filled, see Placement.isLoading. */
+  /** Returns true if this individual shard is being loaded. See Placement.isLoading. */
   isLoading: (shard: number) => boolean;
   uptimeMs: () => number;
 }
@@ -60,17 +62,19 @@ function maxBlocksPerStep(arena: Arena): number {
   return arena.capturing() ? MAX_CAPTURED_BLOCKS_PER_STEP : MAX_BLOCKS_PER_STEP;
 }
 
-/** Defragments the shards of one thread. A pass has no shared state: the next owner of a shard begins its own. */
+/**
+ * Defragments the shards that one thread owns. Pass state is thread-local, so a shard's next owner starts a new pass.
+ */
 export class ActiveDefrag {
   /** The share of this thread's time that the passes get now, in percent. It is 0 if there is nothing to do. */
   private effort = 0;
   private readonly deps: ActiveDefragDeps;
-  /** The passes under way, by shard. The first one has the next step. */
+  /** The passes in progress, by shard. The first entry runs the next step. */
   private readonly runs = new Map<number, Run>();
   private readonly floors: Float64Array;
   /**
-   * The shards whose pass has met a snapshot for a file. That keeps the old blocks, so their floor holds only until it
-   * ends.
+   * The shards whose pass overlapped a snapshot to a file. Such a snapshot retains the old blocks, so the floor of
+   * these shards is reset when it ends.
    */
   private readonly captured = new Set<number>();
   private lastTickMs = 0;
@@ -81,8 +85,7 @@ export class ActiveDefrag {
   }
 
   /**
-   * Returns the interval of ticks that gives the passes their share of the time, or `restingMs` if there is nothing to
-   * do.
+   * Returns the tick interval that gives the passes their share of CPU time, or `idleIntervalMs` if there is no work.
    */
   intervalMs(restingMs: number): number {
     return this.effort === 0 ? restingMs : (TICK_MS * 100) / this.effort;
@@ -99,7 +102,7 @@ export class ActiveDefrag {
     this.lastTickMs = beganMs;
     this.plan();
     const hasWork = this.runs.size > 0;
-    // A map's iterator also visits what is added again, so the shards take turns.
+    // A Map iterator also visits reinserted entries, so deleting and reinserting each pass yields a round robin.
     let idleTurns = 0;
     for (const run of this.runs.values()) {
       if (idleTurns === this.runs.size || uptimeMs() - beganMs >= TICK_MS) break;
@@ -120,7 +123,7 @@ export class ActiveDefrag {
     return Math.max(arena.usedPageBytes() - arena.liveBytes(), 0);
   }
 
-  /** Begins and abandons passes. */
+  /** Starts passes for fragmented shards, and cancels those of shards that this thread no longer owns. */
   private plan(): void {
     const { access, settings, owns } = this.deps;
     const { runs, floors } = this;
@@ -139,7 +142,7 @@ export class ActiveDefrag {
       const percent = (100 * bytes) / Math.max(ks.arena.liveBytes(), 1);
       if (!owns(shard)) runs.delete(shard);
       else if (run !== undefined) run.percent = Math.max(run.percent, percent);
-      // The slabs of values that are being freed become empty by themselves.
+      // Start no pass while deleted values are still being freed, because their slabs will become empty anyway.
       else if (allWaste >= ignoredBytes && bytes >= ignoredBytes / shards && !ks.hasDropped) this.begin(shard, percent);
     }
   }
@@ -153,8 +156,8 @@ export class ActiveDefrag {
   }
 
   /**
-   * Returns the effort for the most fragmented shard whose pass can continue. It rises evenly between the thresholds,
-   * as in Redis.
+   * Returns the CPU percentage for the most fragmented shard whose pass can continue. As in Redis, it is interpolated
+   * linearly between the lower and upper thresholds.
    */
   private neededEffort(): number {
     let percent = -1;
@@ -178,7 +181,7 @@ export class ActiveDefrag {
     return keptBytes <= SNAPSHOT_SHARE * snapshotMemoryBound(settings, access.liveBytes());
   }
 
-  /** Runs one step under the latch. Returns false if that is busy, or if the pass has to wait. */
+  /** Runs one step under the shard's latch. Returns false if the latch is busy or the pass has to wait. */
   private tryStep(run: Run): boolean {
     const { latches, headers } = this.deps.access;
     const { shard } = run;
@@ -206,7 +209,7 @@ export class ActiveDefrag {
     if (hasMore) return;
     this.runs.delete(shard);
     const hasGained = run.freedBytes >= MIN_GAIN * run.wasteAtStart;
-    // Waste that has come during the pass may be behind its cursor, so it is not part of the floor.
+    // Exclude waste that appeared during the pass from the floor, because the cursor may already have passed it.
     this.floors[shard] = hasGained ? 0 : Math.min(run.wasteAtStart, this.wasteOf(shard));
   }
 }

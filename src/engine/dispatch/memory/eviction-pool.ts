@@ -14,11 +14,12 @@ export interface Candidate {
 }
 
 /**
- * The best candidates for eviction that a thread has met, of all shards. Their keys are copies, because an entry can
- * move or go at any time. A higher score is better. Ask `wants` before `offer`, which does not check.
+ * The best eviction candidates that a thread has sampled across all shards, like Redis's eviction pool. Keys are
+ * copied, because an entry can be moved or deleted at any time. A higher score is a better candidate. Call `wants`
+ * before `offer`, which does not check the score.
  */
 export class EvictionPool {
-  /** The first `count` are in ascending order of their score; the others are free. */
+  /** The first `count` elements are sorted by ascending score. The remaining elements are unused. */
   private readonly candidates: Candidate[] = Array.from({ length: CANDIDATES }, () => ({
     score: 0,
     shard: 0,
@@ -38,11 +39,11 @@ export class EvictionPool {
     return this.count < CANDIDATES || score > this.candidates[0].score;
   }
 
-  /** Adds the key buf[start, end), if the pool wants it. */
+  /** Adds the key buf[start, end) as a candidate. The caller must have checked `wants(score)`. */
   offer(score: number, shard: number, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const { candidates } = this;
     const isFull = this.count === CANDIDATES;
-    // A full pool gives up its worst candidate.
+    // If the pool is full, overwrite its worst candidate.
     const index = isFull ? 0 : this.count++;
     const own = candidates[index];
     own.score = score;

@@ -1,15 +1,15 @@
 /**
- * Evicts keys while the data exceeds maxmemory or what the container leaves, or the keys of a memory rule exceed its
- * limit. Runs before commands, without their latches.
+ * Evicts keys while the data exceeds maxmemory or the memory available in the container, or while the keys of a memory
+ * rule exceed that rule's limit. Runs before commands, without their latches.
  *
  *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
  *
- * Invariant 1: it only tries latches, and holds one at a time, for some microseconds. If they are busy, or after some
- *              time, the command goes on, and a periodic task continues. The task leaves the processor to others in
- *              between: a thread that always runs is suspended by the system at any moment, also while it holds a latch
- *              that others wait for.
- * Invariant 2: large values and flushed databases are freed in steps. Until they are, no key is evicted and no write is
- *              rejected. A write that would be rejected frees them itself, for as long as that takes.
+ * Invariant 1: the evictor never waits for a latch, and holds one at a time for a few microseconds. If the latches are
+ * busy or the time limit is reached, the command proceeds and a periodic task continues the eviction. That task yields
+ * the CPU between runs, because the OS can preempt a constantly running thread at any point, even while it holds a
+ * latch that other threads are waiting for.
+ * Invariant 2: large values and flushed databases are freed incrementally. Until they are freed, no key is evicted and
+ * no write is rejected. A write that would otherwise be rejected frees them itself, however long that takes.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -30,32 +30,32 @@ import type { MemoryBudget, MemoryLimit } from './memory-budget.ts';
 /** Evicting somewhat more than needed frees enough memory for several commands. */
 const MAX_SPARE_BYTES = 1024;
 const SPARE_SHARE = 1024;
-/** Blocks freed between two checks of the used memory. */
+/** The number of blocks freed between two checks of the used memory. */
 const STEPS = 64;
-/** Evictions until the latch is released for others, and the clock is read. */
+/** The number of evictions after which the latch is released for other threads and the time limit is checked. */
 const EVICTIONS_PER_HOLD = 8;
 /**
- * A write that needs memory of a busy shard tries its latch for this long. Then it runs, although the limit is
- * exceeded.
+ * How long a write retries the busy latch of a shard whose deleted values it needs to free. After that, the write runs
+ * even though the limit is exceeded.
  */
 const BUSY_TIMEOUT_MS = 10;
 /**
- * Indexes follow the writes with a delay, so they may pass a limit by this share. Otherwise no full server could answer
- * queries.
+ * The fraction by which secondary indexes may exceed a memory limit, because they are updated after the writes. Without
+ * this allowance, a server at its limit could not answer queries.
  */
 const DERIVED_SHARE = 1 / 16;
-/** A key that waits to be indexed is taken to need up to this much. */
+/** The assumed upper bound of the index memory for each key that is waiting to be indexed. */
 const DERIVED_BYTES_PER_KEY = 64 * 1024;
-/** A write helps the indexes for this long. */
+/** The maximum time that a write spends indexing pending keys before it runs. */
 const HELP_MS = 10;
 /**
- * After a step with this much work, writes do not help for several times its duration, so that other clients are
- * served. The work decides, and not the time: a thread that the system has suspended would rest, too, while writes fill
- * the memory.
+ * After an indexing step with at least this much work, writes stop indexing for BACKOFF_FACTOR times the time spent, so
+ * that other clients are served. The threshold measures work, not time: otherwise a thread that the OS had preempted
+ * would also back off while writes fill the memory.
  */
 const HARD_STEP_WORK = FREE_WORK / 8;
 const REST_FACTOR = 4;
-/** A single value can take this share of a limit. Tables and the rounding of blocks need the rest. */
+/** The fraction of a memory limit that a single value may use. Tables and block size rounding need the rest. */
 const VALUE_SHARE = 15 / 16;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
@@ -63,7 +63,7 @@ const NO_LIMIT = Number.POSITIVE_INFINITY;
 const EVICTED = 0;
 const BUSY = 1;
 const NOTHING = 2;
-/** There are keys to evict, but no sample had one yet. */
+/** Evictable keys may exist, but the samples have not found one yet. */
 const SEARCHING = 3;
 
 interface Eviction {
@@ -77,12 +77,12 @@ export class Evictor implements ShardLimits {
   evictsOnReplica = false;
   /** The setting maxmemory-samples. */
   samples = 5;
-  /** Milliseconds for which a command can be delayed. */
+  /** The maximum time for which eviction may delay a command, in ms. */
   timeoutMs = 0.5;
-  /** Memory is still to be freed: call `ensureCapacity` again in about a millisecond. */
+  /** True if more memory must be freed. `ensureCapacity` should then be called again in about a millisecond. */
   isBehind = false;
   /**
-   * A feature sets this. It does one step for the keys that wait to be indexed, and returns false if it could do none.
+   * Set by a feature with secondary indexes. Runs one step of indexing pending keys, and returns false if it could not.
    */
   indexSome: (() => boolean) | null = null;
   private restsUntilMs = 0;
@@ -91,16 +91,16 @@ export class Evictor implements ShardLimits {
   private readonly budget: MemoryBudget;
   private readonly uptimeMs: () => number;
   private readonly recordMs: (ms: number) => void;
-  /** The eviction for maxmemory. */
+  /** The eviction state for maxmemory. */
   private readonly general: Eviction;
   private policy: EvictionPolicy | null = null;
-  /** The eviction for each memory rule. */
+  /** The eviction state for each memory rule. */
   private byRule: readonly Eviction[] = [];
   private rules: MemoryRules | null = null;
   /** The shard whose latch is held, or -1. */
   private latched = -1;
 
-  /** `recordMs` gets the duration of each eviction cycle. */
+  /** `recordMs` is called with the duration of each eviction cycle. */
   constructor(executor: Executor, uptimeMs: () => number, recordMs: (ms: number) => void) {
     this.executor = executor;
     this.ctx = executor.ctx;
@@ -110,7 +110,7 @@ export class Evictor implements ShardLimits {
     this.recordMs = recordMs;
   }
 
-  /** Sets the policy of maxmemory, which is also that of rules without their own. */
+  /** Sets the maxmemory policy, which also applies to memory rules that have no policy of their own. */
   setPolicy(policy: EvictionPolicy): void {
     this.policy = policy;
     this.budget.canEvict = policy.choice !== CHOICE.none;
@@ -118,7 +118,9 @@ export class Evictor implements ShardLimits {
     this.followRules(true);
   }
 
-  /** Adopts changed memory rules. `all` means that the general policy has changed. */
+  /**
+   * Applies changes of the memory rules. `all` is true if the maxmemory policy changed, so every rule must be updated.
+   */
   private followRules(all: boolean): void {
     const { ctx, budget } = this;
     ctx.refreshRules();
@@ -133,8 +135,8 @@ export class Evictor implements ShardLimits {
   }
 
   /**
-   * Works like ensureCapacity, before a command of a client in database `db`. Reads are not delayed, unless their steps
-   * may build an index.
+   * Like `ensureCapacity`, before a client's command in database `db`. Does nothing for reads, except stepped reads,
+   * which may build an index.
    */
   ensureCapacityFor(command: Command, args: Args, db: number): void {
     if ((command.flagBits & FLAG.readonly) !== 0 && !command.hasSteps) return;
@@ -153,8 +155,8 @@ export class Evictor implements ShardLimits {
   }
 
   /**
-   * Near a limit, lets the indexes catch up before a write. Otherwise writes would be taken up to the limit, and leave
-   * no room for the indexes of the last ones.
+   * Near a memory limit, indexes pending keys before a write runs. Otherwise writes would be accepted up to the limit,
+   * leaving no memory for the index entries of the latest writes.
    */
   private helpIndexes(indexSome: () => boolean): void {
     if (!this.budget.isLimited || this.ctx.inScript || !this.isBacklogTooLong()) return;
@@ -185,7 +187,7 @@ export class Evictor implements ShardLimits {
     const { budget, ctx } = this;
     if (!budget.isLimited) return;
     const idleBits = LOADING_BITS | WAIT_BITS | (this.evictsOnReplica ? 0 : STATE.replica);
-    // If a script runs on this thread, it is using the context.
+    // Do not evict while a script runs on this thread, because the script is using the command context.
     if (ctx.inScript || (ctx.process![PROCESS.state] & idleBits) !== 0) return;
     this.followRules(false);
     for (const eviction of this.byRule) if (eviction.limit.isExceeded()) this.evictFor(eviction, 0);
@@ -204,8 +206,8 @@ export class Evictor implements ShardLimits {
   }
 
   /**
-   * Returns true if `bytes` more fit, for any key, and no index must catch up first. Evicts for maxmemory first if that
-   * is needed.
+   * Returns true if `bytes` more bytes fit under every limit and no index has to catch up first. Evicts keys for
+   * maxmemory first if necessary.
    */
   hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
@@ -243,7 +245,7 @@ export class Evictor implements ShardLimits {
 
   private roomAfterEviction(limit: MemoryLimit): Room {
     if (this.ctx.spaces.some((ks) => ks.hasDropped)) return 'soon';
-    // A transaction cannot wait for evictions, so it may go on to twice the limit.
+    // A transaction cannot wait for evictions, so it may continue until it reaches twice the limit.
     return limit.canEvict && !(this.ctx.isBatch && limit.isExceeded(-limit.maxBytes)) ? 'soon' : 'none';
   }
 
@@ -279,7 +281,7 @@ export class Evictor implements ShardLimits {
     ctx.held[0] = shard;
     ctx.heldCount = 1;
     ctx.begin(ctx.args, ctx.reply, 0, executor.enterShards(), true);
-    // New rules may protect the keys that were sampled.
+    // Stop if the memory rules changed, because the new rules may protect the sampled keys.
     if (ctx.memoryRules !== this.rules) {
       latch.release();
       return false;
@@ -300,9 +302,9 @@ export class Evictor implements ShardLimits {
   // ---- freeing
 
   /**
-   * Frees a part of the values that were deleted before. Returns EVICTED if it has, BUSY if their shards are busy, and
-   * NOTHING if there are none. It also does so during a snapshot: if their memory stayed in use until its end, all
-   * other keys would be evicted for it.
+   * Frees some blocks of previously deleted values. Returns EVICTED if it freed any, BUSY if their shards are busy, and
+   * NOTHING if there are none. This also runs during a snapshot: if the memory stayed in use until the snapshot ended,
+   * all other keys would be evicted instead.
    */
   private freeDropped(): number {
     let outcome = NOTHING;
@@ -330,7 +332,7 @@ export class Evictor implements ShardLimits {
   private evictOne(keys: KeySampler): number {
     const { pool } = keys;
     const { rules } = this.budget;
-    // Earlier candidates would make old keys more likely.
+    // Clear the pool, because candidates from earlier samples would bias random eviction toward old keys.
     if (keys.choice === CHOICE.random) pool.clear();
     let outcome = keys.needsSamples() ? this.sampleShards(keys) : EVICTED;
     if (outcome === EVICTED) outcome = SEARCHING;
@@ -366,7 +368,10 @@ export class Evictor implements ShardLimits {
     ctx.counters[COUNTER.evictedKeys]++;
   }
 
-  /** Samples a random shard, or the next one that has candidates. Returns NOTHING if no shard has any. */
+  /**
+   * Samples a random shard, or the next shard that has candidates. Returns EVICTED if it found candidates, otherwise
+   * BUSY if it skipped a busy shard, otherwise NOTHING.
+   */
   private sampleShards(keys: KeySampler): number {
     const { ctx, budget } = this;
     const { shards } = ctx;

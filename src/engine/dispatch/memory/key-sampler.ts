@@ -1,4 +1,4 @@
-/** The choice of keys for eviction. */
+/** Selects keys for eviction by sampling. */
 
 import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import { USAGE } from '../../../storage/keyspace/key-usage.ts';
@@ -8,38 +8,38 @@ import type { CommandContext } from '../../api/command-context.ts';
 import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
-/** More samples would not make the choice better. */
+/** The maximum number of keys per sample. Larger samples would not improve the selection. */
 const MAX_SAMPLES = 64;
 /**
- * Evictions that share their samples. Nearly every sampled key is a cache miss. The processor waits for many misses at
- * once, but only if there is nothing else to do between them.
+ * The number of evictions that share one sampling pass. Nearly every sampled key causes a cache miss, and the CPU can
+ * overlap many misses only if no other work comes between them.
  */
 const EVICTIONS_PER_SAMPLING = 8;
 /** The max number of samples, of MAX_SAMPLES keys each, in one search for keys that the rules allow to evict. */
 const SEARCHES = 4;
-/** There is nothing to evict if no key was found after this number of samples for each key. */
+/** If this many samples per key in a database yield no evictable key, the database is assumed to contain none. */
 const SAMPLES_PER_KEY = 10;
 
 /**
- * Finds the keys that a limit evicts: samples some of a shard at a time, and keeps the best candidates of all shards.
- * One object per limit. It deletes nothing itself.
+ * Finds the keys to evict for one memory limit: samples one shard at a time, and keeps the best candidates across all
+ * shards. There is one instance per limit. It does not delete keys itself.
  */
 export class KeySampler {
   readonly pool = new EvictionPool();
   private readonly ctx: CommandContext;
-  /** Only keys of this rule are evicted. If it is null, keys of all rules whose policies allow it are. */
+  /** The memory rule whose keys are sampled. If null, any key whose policy allows eviction is eligible. */
   private readonly own: RuleLimit | null;
   private readonly sampled = new Int32Array(MAX_SAMPLES);
   private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
-  /** Usage mode for which the candidates were scored. */
+  /** The usage mode (LRU or LFU) in which the pool's candidates were scored. */
   private usageMode: number = USAGE.recency;
-  /** Evictions that have their samples already. */
+  /** The number of further evictions that the last sampling pass covers. */
   private prepared = 0;
   /** The result of `load`, which is stored only so that the loop is not optimized away. */
   touched = 0;
-  /** Keys sampled since the last one that may be evicted. */
+  /** The number of keys sampled since an evictable key was last found. */
   private missed = 0;
-  /** A sample had a key that is never evicted, so samples must be searched. */
+  /** True once a sample has contained a key that is never evicted. From then on, samples are filtered by `search`. */
   private hasMetKept = false;
 
   constructor(ctx: CommandContext, own: RuleLimit | null) {
@@ -65,7 +65,7 @@ export class KeySampler {
     return --this.prepared < 0 || this.pool.isEmpty;
   }
 
-  /** Adds keys of a shard to the pool. Returns false if there are none that may be evicted. */
+  /** Samples keys of a shard into the pool. Returns false if the shard is assumed to contain no evictable key. */
   sample(ks: Keyspace, samples: number, rules: RuleLimits): boolean {
     const hasRules = rules.limits.length > 0;
     if (hasRules && !this.mayHave(ks, rules.limits)) return false;
@@ -86,7 +86,7 @@ export class KeySampler {
     return found;
   }
 
-  /** Brings the sampled entries into the cache. */
+  /** Prefetches the sampled entries into the CPU cache. */
   private load(ks: Keyspace, count: number): void {
     let bits = 0;
     for (let i = 0; i < count; i++) bits ^= ks.clockOf(this.sampled[i]);
@@ -142,8 +142,8 @@ export class KeySampler {
   }
 
   /**
-   * Returns true if the key that `ks.key` has loaded is never evicted. Without its session a request could run twice;
-   * without its history a key would show wrong values.
+   * Returns true if the key that `ks.key` has loaded must never be evicted. For example, evicting a CLIENT ONCE session
+   * could let a request run twice, and evicting a history would make its key return wrong past values.
    */
   private isKept(ks: Keyspace, db: number, h: number): boolean {
     const { kBuf, kStart, kEnd } = ks;

@@ -1,6 +1,6 @@
 /**
- * The limits for the data of all shards together: the setting maxmemory, and what the container leaves. One object per
- * thread.
+ * The memory limits for the data of all shards together: the setting maxmemory, and the memory available in the
+ * container. There is one instance per thread.
  */
 
 import type { PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
@@ -10,16 +10,16 @@ import { ContainerLimit } from '../../stats/container-limit.ts';
 import { RuleLimits } from './rule-limits.ts';
 
 /**
- * Connections may use this share of maxmemory before keys are evicted for them, because a reply on its way is no reason
- * to lose a key.
+ * Client connections may use this fraction of maxmemory before their memory causes evictions, because a reply in
+ * transit should not cost a key.
  */
 const CLIENT_SHARE = 1 / 32;
 
-/** A limit of memory for which keys are evicted: maxmemory, or that of a memory rule. */
+/** A memory limit that is enforced by eviction: maxmemory, or the limit of a memory rule. */
 export interface MemoryLimit {
   /** The limit in bytes, or 0 for no limit. */
   readonly maxBytes: number;
-  /** Keys can be evicted. If not, commands that need memory are refused when the limit is exceeded. */
+  /** True if keys can be evicted. If false, commands that need memory are rejected while the limit is exceeded. */
   canEvict: boolean;
   /** Returns true if the limit would be exceeded with `bytes` more. */
   isExceeded(bytes?: number): boolean;
@@ -29,7 +29,7 @@ export interface MemoryLimit {
 export class MemoryBudget implements MemoryLimit {
   maxBytes = 0;
   canEvict = false;
-  /** There is a limit: maxmemory, memory rules, or that of the container. */
+  /** True if any limit applies: maxmemory, a memory rule, or the container's limit. */
   isLimited = false;
   container = new ContainerLimit();
   readonly rules: RuleLimits;
@@ -38,7 +38,7 @@ export class MemoryBudget implements MemoryLimit {
   private readonly snapshots: readonly CopyOnWriteStore[];
   /** maxmemory-clients in bytes. Connections beyond it are being closed, so keys are not evicted for their memory. */
   maxClientBytes = Number.POSITIVE_INFINITY;
-  /** The limit for a reply that this thread makes for a client of another thread. */
+  /** The maximum size of a reply that this thread generates for a client of another thread. */
   maxReplyBytes = Number.POSITIVE_INFINITY;
   private readonly clientBytes: () => number;
   private readonly scriptBytes: () => number;
@@ -83,9 +83,9 @@ export class MemoryBudget implements MemoryLimit {
   }
 
   /**
-   * Returns true if the data takes more than `bytes`. The exact sum reads a cache line of each shard, which other
-   * workers write all the time. The pools change rarely, and their pages hold all data, so far below a limit they give
-   * the answer.
+   * Returns true if the data uses more than `bytes`. The exact sum reads one cache line per shard, which other workers
+   * write constantly. So the page pools are checked first: their size changes rarely and is an upper bound of the data
+   * size, which settles the question when usage is far below the limit.
    */
   private isDataOver(bytes: number): boolean {
     let takenBytes = 0;
@@ -107,8 +107,8 @@ export class MemoryBudget implements MemoryLimit {
   }
 
   /**
-   * Returns true if a command that needs memory must be refused. While memory waits to be freed, that is so only in a
-   * full container. `bytes` is added to what is in use.
+   * Returns true if a command that needs memory must be rejected. While deleted values are still being freed, this is
+   * true only if the container is full. `bytes` is added to the current usage.
    */
   isRefusing(bytes = 0): boolean {
     if (this.isContainerFull(bytes)) return true;

@@ -1,6 +1,6 @@
 /**
- * The limits of the setting memory-rule: how much memory the keys of each rule use in all shards. One object per
- * thread.
+ * Checks the limits of the setting memory-rule against the memory that each rule's keys use across all shards. There is
+ * one instance per thread.
  */
 
 import { newArray } from '../../../../native-free-shm/system-room.ts';
@@ -17,10 +17,10 @@ import type { MemoryLimit } from './memory-budget.ts';
 export class RuleLimit implements MemoryLimit {
   readonly rule: number;
   readonly name: string;
-  /** Its database, or -1. */
+  /** The database to which the rule is restricted, or -1 for all databases. */
   readonly db: number;
   readonly maxBytes: number;
-  /** Its eviction policy, or null if it uses that of maxmemory. */
+  /** The rule's eviction policy, or null if it uses maxmemory-policy. */
   readonly policy: EvictionPolicy | null;
   canEvict: boolean;
   private readonly spaces: readonly Keyspace[];
@@ -47,7 +47,7 @@ export class RuleLimit implements MemoryLimit {
   }
 }
 
-/** The limits of all rules, by the number of the rule. There are none until `follow` gets rules. */
+/** The limits of all memory rules, indexed by rule number. Empty until `follow` is called with rules. */
 export class RuleLimits {
   limits: readonly RuleLimit[] = [];
   private rules: MemoryRules | null = null;
@@ -58,7 +58,7 @@ export class RuleLimits {
     this.spaces = spaces;
   }
 
-  /** Takes over the rules of this thread's operations. Returns true if they have changed. */
+  /** Rebuilds the limits if `rules` differs from the rules of the last call. Returns true if it does. */
   follow(rules: MemoryRules | null): boolean {
     if (rules === this.rules) return false;
     this.rules = rules;
@@ -78,8 +78,8 @@ export class RuleLimits {
   }
 
   /**
-   * Returns the error for a command that would add to keys of a full rule, or null. There is none while memory waits to
-   * be freed.
+   * Returns the OOM error for a command that would add data to a key whose rule is full, or null. Always returns null
+   * while deleted values are still being freed.
    */
   refusal(command: Command, args: Args, db: number): string | null {
     const limit = this.fullLimit(command, args, db);
@@ -88,7 +88,8 @@ export class RuleLimits {
   }
 
   /**
-   * Returns the exceeded limit of a key that the command adds to, if the keys of its rule cannot be evicted; else null.
+   * Returns the limit of a key to which the command adds data, if that limit is exceeded and cannot be relieved by
+   * eviction. Otherwise returns null.
    */
   fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
     if (!this.hasFullLimit()) return null;

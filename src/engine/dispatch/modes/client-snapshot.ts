@@ -1,10 +1,10 @@
 /**
- * CLIENT SNAPSHOT ON: a reader of the old block versions of every shard (native-free-shm/snapshots/block-versions.ts).
+ * CLIENT SNAPSHOT ON: reads the old block versions of every shard (native-free-shm/snapshots/block-versions.ts).
  *
  *   the key has not changed ──► the handler reads it in its shard
  *   it has changed ──► find its old entry ──► copy the value (value-copy.ts) ──► the handler reads the copy (old-copies.ts)
  *
- * Invariant 1: old blocks of a shard are read only after `hasEnded` was false under the same hold of its latch.
+ * Invariant 1: a shard's old blocks are read only after `hasEnded` returned false during the same latch acquisition.
  */
 
 import { VersionView } from '../../../../native-free-shm/snapshots/block-versions.ts';
@@ -22,7 +22,7 @@ import { CopyOwner } from './old-copies.ts';
 
 export const ENDED =
   'SNAPSHOT The snapshot has ended: it needed more than snapshot-memory, or the data was loaded again';
-/** A value that needs more steps is copied between commands. */
+/** The number of copy steps that run immediately. A value that needs more steps is copied between commands. */
 const STEPS_AT_ONCE = 8;
 const VERSIONS_PER_STEP = 64;
 
@@ -33,14 +33,14 @@ const VERSIONS_PER_STEP = 64;
 export class ClientSnapshot implements ReadView {
   readonly atMs: number;
   readonly owner = new CopyOwner();
-  /** The slots that it may read, or null if it may read all. */
+  /** The slots that the snapshot may read, or null if it may read all slots. */
   readonly slots: LocalSlots | null;
-  /** A large value is being copied, and the client's command waits. */
+  /** True while a large value is being copied. The client's command waits meanwhile. */
   isCopying = false;
   private readonly readViews: ClientViews;
   private readonly versions: readonly ShardVersions[];
   private readonly epoch: number;
-  /** Its reader in each shard, or 0 if another node serves the shard or the snapshot has closed. */
+  /** The snapshot's reader handle in each shard, or 0 if another node serves the shard or the snapshot is closed. */
   private readonly readers: number[];
   /** The root of each table, by shard and database. */
   private readonly roots: Int32Array[];
@@ -104,8 +104,8 @@ export class ClientSnapshot implements ReadView {
   }
 
   /**
-   * Copies the old value before a command that names the key. Returns false if it is large; the command must then wait
-   * while `isCopying`.
+   * Copies a key's old value before a command that uses the key runs. Returns false if the value is large and is copied
+   * in the background. The command must then wait while `isCopying` is true.
    */
   prepare(shard: number, db: number, hash: number, key: Buffer): boolean {
     if (this.hasEndedIn(shard) || !this.isMarked(shard, hash)) return true;
@@ -132,8 +132,8 @@ export class ClientSnapshot implements ReadView {
   }
 
   /**
-   * Copies a piece, and calls `release` as soon as it no longer needs the latch. Returns true if the copy is complete
-   * or the snapshot has ended.
+   * Copies one chunk of the value, and calls `release` as soon as the latch is no longer needed. Returns true if the
+   * copy is complete or the snapshot has ended.
    */
   private step(copy: ValueCopy, db: number, key: Buffer, release?: () => void): boolean {
     try {
@@ -179,7 +179,7 @@ export class ClientSnapshot implements ReadView {
     this.isClosed = true;
     const { access, cleanup } = this.readViews;
     for (const [shard, latch] of access.latches.entries()) {
-      // If this thread holds the latch, a command may be reading old blocks.
+      // If the latch is not free, defer the cleanup: this thread may hold it for a command that is reading old blocks.
       const isFree = latch.tryAcquire();
       const isDone = isFree && !this.endIn(shard);
       if (isFree) latch.release();

@@ -1,4 +1,4 @@
-/** The views that the clients of one thread read, and the copies of old values in the memory that they share. */
+/** Manages the read views of one thread's clients, and the cache of old values that these views share. */
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -60,7 +60,7 @@ export class ClientViews implements ReadViewOpener {
 
   history(ctx: Operation, session: Session, atMs: number): ReadView {
     this.prepare(session);
-    // No later change may get this millisecond (rule "time per shard").
+    // Advance the shards' time past `atMs`, so that no later change gets that timestamp (rule "time per shard").
     if (ctx.nowMs <= atMs)
       for (const shard of servedShards(ctx)) this.access.headers[shard].f64[SHARD_F64.newestMs] = atMs + 1;
     const readView = new HistoryMoment(this, atMs);
@@ -69,20 +69,26 @@ export class ClientViews implements ReadViewOpener {
   }
 
   private prepare({ server }: Session): void {
-    // If there is no address space for the copies, this command fails, and not a later read.
+    // Allocate now, so that a lack of address space makes this command fail instead of a later read.
     this.oldCopies ??= new OldCopies(this.access.spaces);
     this.executor.ctx.versions!.switchOn();
     this.limitBytes = snapshotMemoryBound(server.settings, this.access.liveBytes());
   }
 
-  /** Finishes ReadView.find for a key that has not changed. */
+  /**
+   * Implements ReadView.find for an unchanged key: returns its entry in the live shard, or 0 if it is absent or
+   * expired.
+   */
   findUnchanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
     const ks = (ctx.ks = ctx.spaces[shard]);
     const h = ks.find(db, hash, key, 0, key.length);
     return h === 0 || ctx.isExpired(ks, h) ? 0 : h;
   }
 
-  /** Finishes ReadView.find for a key that has changed. `entry` is the entry of its copy, or 0. */
+  /**
+   * Implements ReadView.find for a changed key: points `ctx.ks` at the keyspace that holds its copy, and returns
+   * `entry`, which is the copy's entry or 0 if the key did not exist.
+   */
   showCopy(ctx: Operation, shard: number, entry: number): number {
     ctx.ks = entry === 0 ? ctx.spaces[shard] : this.copies.ks;
     ctx.ks.clock = ctx.spaces[shard].clock;
@@ -119,8 +125,8 @@ export class ClientViews implements ReadViewOpener {
   }
 
   /**
-   * Closes the snapshots that one shard has ended, so that they end in the others too, and trims the copies. It is
-   * called periodically.
+   * Closes each snapshot that has ended in any shard, so that it ends in all shards, and trims the copies. Called
+   * periodically.
    */
   sweep(): void {
     for (const readView of this.open) if (readView instanceof ClientSnapshot && readView.hasEnded()) readView.close();

@@ -1,6 +1,6 @@
 /**
- * CLIENT SNAPSHOT AT: reads keys in their histories (src/engine/api/records/key-history.ts). It keeps nothing in the
- * shards.
+ * CLIENT SNAPSHOT AT: reads past values from the histories of keys (src/engine/api/records/key-history.ts). Unlike
+ * CLIENT SNAPSHOT ON, it retains nothing in the shards.
  */
 
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
@@ -22,8 +22,8 @@ const NO_VALUE = 'NOHISTORY The value that the key had at that time was not kept
 const NO_LISTS = 'NOHISTORY Keys cannot be listed or counted after CLIENT SNAPSHOT AT';
 
 /**
- * The data at the unix time `atMs`. Throws ReadViewError for a key whose history does not reach back, and for listing
- * keys.
+ * A view of the data at unix time `atMs`. Throws ReadViewError if a key's history does not cover that time, or if a
+ * command lists keys.
  */
 export class HistoryMoment implements ReadView {
   readonly atMs: number;
@@ -52,8 +52,8 @@ export class HistoryMoment implements ReadView {
   }
 
   /**
-   * Rebuilds a value from its history entry. Clients can write to a history, so its entries are checked as RESTORE
-   * checks them.
+   * Rebuilds a value from its history entry. Clients can write to a history, so the entry is validated like a RESTORE
+   * payload.
    */
   private restore(old: OldValue, clock: number): LooseValue {
     const bytes = Buffer.from(old.value, 'latin1');

@@ -1,18 +1,18 @@
 /**
- * Copies of old values, in a keyspace of one thread, where the ordinary handlers read them. It is a cache: a copy can
- * be made again while its view is open.
+ * A cache of old values, stored in a keyspace private to one thread so that the regular command handlers can read them.
+ * An evicted copy can be recreated as long as its view is open.
  *
- * Invariant 1: no copy is dropped while a command runs, and no large one while a command of its view waits.
+ * Invariant 1: no copy is dropped while a command runs, and no large copy is dropped while a command of its view waits.
  */
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
 import { hashOfHandle } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
 import { type LooseValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
 
-/** Copies below LARGE_BYTES are made again quickly, so they get little memory. */
+/** Copies smaller than LARGE_BYTES are cheap to recreate, so together they are limited to SMALL_COPIES_BYTES. */
 const LARGE_BYTES = 16 * 1024;
 const SMALL_COPIES_BYTES = 2 * 2 ** 20;
-/** What a copy takes on the JavaScript heap. */
+/** The JavaScript heap overhead of one copy. */
 const OVERHEAD_BYTES = 256;
 const MEMORY_SAMPLES = 16;
 const STEPS_TO_FREE_TABLE = 1024;
@@ -21,7 +21,7 @@ const STEPS_TO_FREE_TABLE = 1024;
 export class CopyOwner {
   /** The copies, by database and key. */
   readonly copies = new Map<string, Copy>();
-  /** A command waits until all its copies are there. */
+  /** True while a command is waiting for all its copies to be created. The view's copies are not evicted meanwhile. */
   isPreparing = false;
 }
 
@@ -32,7 +32,7 @@ interface Copy {
   readonly bytes: number;
 }
 
-/** Copies, the least recently used first. */
+/** Copies in LRU order, least recently used first, and their total size. */
 interface Shelf {
   readonly copies: Set<Copy>;
   bytes: number;
@@ -40,11 +40,17 @@ interface Shelf {
 
 const nameOf = (db: number, key: Buffer): string => `${db} ${key.toString('latin1')}`;
 
-/** Has an arena of its own in the pool of the shards. Call `releasePages` when all copies are dropped. */
+/**
+ * The cache of old values. Its arena takes pages from the shards' page pool, so call `releasePages` after all copies
+ * are dropped.
+ */
 export class OldCopies {
-  /** Handlers read this one. */
+  /** The keyspace through which handlers read the copies. */
   readonly ks: Keyspace;
-  /** The same memory with other registers: a copy can be made while a handler reads another. */
+  /**
+   * A second Keyspace over the same memory, with its own result fields, so that a copy can be built while a handler
+   * reads another copy through `ks`.
+   */
   readonly builder: Keyspace;
   private readonly small: Shelf = { copies: new Set(), bytes: 0 };
   private readonly large: Shelf = { copies: new Set(), bytes: 0 };
@@ -73,7 +79,7 @@ export class OldCopies {
     return copy.entry;
   }
 
-  /** Takes over a value of `builder`. Returns its entry. */
+  /** Adds a value built in `builder` to the cache, which takes ownership of it. Returns its entry. */
   add(owner: CopyOwner, db: number, key: Buffer, value: LooseValue): number {
     const { builder } = this;
     const { type, text, root, encoding, expiry } = value;
@@ -105,7 +111,8 @@ export class OldCopies {
   }
 
   /**
-   * Gives the last pages back to the pool once all copies are freed. Otherwise they would be lost when the thread ends.
+   * Returns the remaining pages to the page pool once all copies are freed. Otherwise they would leak when the thread
+   * exits.
    */
   releasePages(): void {
     const { builder } = this;
@@ -116,7 +123,10 @@ export class OldCopies {
     builder.arena.returnFreePages();
   }
 
-  /** Drops copies beyond the limit. The last one stays, so a client can scan a value of any size. */
+  /**
+   * Evicts copies in LRU order down to the limit. The last copy is always kept, so a client can scan a value of any
+   * size.
+   */
   trim(limitBytes: number): void {
     this.trimShelf(this.small, SMALL_COPIES_BYTES);
     this.trimShelf(this.large, limitBytes);

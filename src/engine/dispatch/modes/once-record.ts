@@ -1,10 +1,11 @@
 /**
- * One request under CLIENT ONCE, and the record of its session: a string with an expiry time in database `session-db`.
+ * Deduplicates one request under CLIENT ONCE, using the session's record: a string key with an expiry time in database
+ * `session-db`, in this format:
  *
  *   <number> <digest of the request> <protocol> <reply>
  *
- * Invariant 1: the record is read and written under the latches of the request, and is part of its transaction. So
- *              every copy of the data has both the effects and the reply, or neither.
+ * Invariant 1: the record is read and written under the request's latches, as part of its transaction. So every copy of
+ * the data contains either both the request's effects and its reply, or neither.
  */
 import { createHash } from 'node:crypto';
 import type { Args } from '../../../resp/args.ts';
@@ -30,12 +31,15 @@ const FOREIGN_VALUE = 'ERR The key of the session has a value that CLIENT ONCE h
 
 const HEAD = /^(\d+) (\S+) ([23]) (?=.)/;
 const MAX_HEAD_BYTES = 64;
-/** The max size of a kept reply. It is limited because the reply is copied under the latches. */
+/** The maximum size of a stored reply. It is limited because the reply is copied under the latches. */
 const MAX_REPLY_BYTES = 1 << 20;
-/** The memory reserved besides the record, for growth of the table and of the heap of expiry times. */
+/** Memory reserved in addition to the record, for growth of the hash table and the expiry heap. */
 const SLACK_BYTES = 512 * 1024;
 
-/** The object of one request: `answer` comes before it runs and `store` after it, both under its latches. */
+/**
+ * The state of one CLIENT ONCE request. Call `answer` before the request runs and `store` afterwards, both under its
+ * latches.
+ */
 export class OnceRecord {
   readonly ks: Keyspace;
   private readonly ctx: CommandContext;
@@ -48,14 +52,14 @@ export class OnceRecord {
   /** The size of the record that this request replaces. */
   private oldBytes = 0;
 
-  /** `request` has the commands of the request. No latch is needed. */
+  /** `request` yields the commands of the request. No latch is needed. */
   constructor(ctx: CommandContext, session: Session, request: Iterable<[Command, Args]>) {
     const key = (this.key = sessionKey(session.onceName, session.user.name));
     this.ctx = ctx;
     this.session = session;
     this.number = session.onceNumber;
     this.ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
-    // Where keys are split by slot, the record moves with its slot.
+    // If the keyspace is partitioned by slot, store the record in database 0, so that it moves with its slot.
     this.db = ctx.splitsBySlot ? 0 : Math.min(session.server.settings.number('session-db'), this.ks.databases - 1);
     this.hash = this.ks.hasher.hash(key, 0, key.length);
     this.digest = digestOf(session.db, request);
@@ -98,15 +102,16 @@ export class OnceRecord {
   }
 
   /**
-   * Returns an error if memory is short. After this check, the commands of the request leave enough space for a record
-   * without a reply.
+   * Returns an OOM error if memory is insufficient, otherwise null. If this check passes, the request's commands leave
+   * enough memory to store a record without a reply.
    */
   private refuseWithoutCapacity(): string | null {
     return this.hasCapacity(SLACK_BYTES) ? null : ERR.OOM;
   }
 
   /**
-   * Stores the record after the request, whose reply begins at `start`. Returns by how many bytes the record has grown.
+   * Stores the record after the request has run. The reply, which begins at `start`, is included only if `mayKeep` is
+   * true and it fits within `maxGrowth` and the size limit. Returns the record's growth in bytes.
    */
   store(reply: ReplyWriter, start: number, mayKeep: boolean, maxGrowth: number): number {
     const { ctx, ks, db, key } = this;
@@ -130,8 +135,8 @@ export class OnceRecord {
 }
 
 /**
- * Returns the digest of a request. EVAL counts as EVALSHA: clients change between them when a server does not know a
- * script.
+ * Returns the SHA-1 digest of a request. EVAL and the equivalent EVALSHA have the same digest, because clients switch
+ * between them when a server does not have a script cached.
  */
 function digestOf(db: number, request: Iterable<[Command, Args]>): string {
   const hash = createHash('sha1').update(String(db));

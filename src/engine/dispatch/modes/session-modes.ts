@@ -1,10 +1,10 @@
 /**
- * Requests of a client with CLIENT ONCE or CLIENT SNAPSHOT. A request is a command, a script or EXEC, and runs as an
- * atomic batch:
+ * Runs the requests of a client that uses CLIENT ONCE or CLIENT SNAPSHOT. A request is a command, a script or EXEC, and
+ * runs as an atomic batch:
  *
  *   collect its shards ──► latch ──► answers? a stored reply, a conflict, an error ──► it runs ──► finish ──► AtomicBatch.end
  *
- * Invariant 1: a request that waits, or a script that starts again, has changed nothing here.
+ * Invariant 1: a request that has to wait, or a script that restarts, has not changed any mode state yet.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -32,7 +32,8 @@ const HISTORY_IS_FIXED = 'SNAPSHOT A connection cannot write after CLIENT SNAPSH
 const NO_TRACKING = 'SNAPSHOT A connection with CLIENT TRACKING cannot read a snapshot';
 
 /**
- * Over maxmemory, the stored replies of one worker may grow this much, so that clients can still empty their queues.
+ * How much one worker's stored replies may still grow while maxmemory is exceeded, so that clients can keep draining
+ * their queues.
  */
 const SPARE_BYTES = 2 * 2 ** 20;
 
@@ -44,7 +45,7 @@ export function refuseByMode(session: Session, command: Command): string | null 
   return command.isScript || (command.isWrite && command.run !== null) ? null : NO_WRITE;
 }
 
-/** Returns true if it is a single command that reads or writes keys. */
+/** Returns true if the command is a data command that reads or writes keys, as opposed to a script or EXEC. */
 export function usesKeys(command: Command): boolean {
   return command.run !== null && (command.flagBits & (FLAG.write | FLAG.readonly)) !== 0;
 }
@@ -63,7 +64,7 @@ export class SessionModes {
   /** The arguments of the command, or null for EXEC. */
   private args: Args | null = null;
   private once: OnceRecord | null = null;
-  /** It is an EXEC that writes, which is the end of its snapshot. */
+  /** True if the request is an EXEC that writes while a snapshot is open. Such an EXEC closes the snapshot. */
   private commits = false;
 
   constructor(parts: { executor: Executor; atomicBatch: AtomicBatch; facts: GateFacts; readViews: ClientViews }) {
@@ -98,7 +99,7 @@ export class SessionModes {
     ctx.session = session;
     if (!this.answers(reply)) {
       if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
-        // SCAN chooses its shards by the number of keys, which has just changed.
+        // Route again: SCAN selects its shards by their key counts, which changed before the latches were acquired.
         atomicBatch.releaseLatches();
         return this.run(session, command, args, reply, gateBits, attempt);
       }
@@ -122,7 +123,7 @@ export class SessionModes {
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
     const { atomicBatch, executor, once } = this;
     const snapshot = this.session.readView instanceof ClientSnapshot ? this.session.readView : null;
-    // The record is a write, even if the request only reads.
+    // Storing the CLIENT ONCE record is a write, so a write pause applies even if the request only reads.
     if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, gateBits))) {
       if (attempt.priority) executor.latching.leavePriority();
       return BUSY;
@@ -150,7 +151,7 @@ export class SessionModes {
     return isReady;
   }
 
-  /** Writes the reply and returns true if the request must not run. The latches must be held. */
+  /** If the request must not run, writes its stored reply or an error and returns true. The latches must be held. */
   answers(reply: ReplyWriter): boolean {
     const { session, executor } = this;
     const answer = this.answerOnce(reply.resp) ?? this.refuseInView();
@@ -166,8 +167,8 @@ export class SessionModes {
   }
 
   /**
-   * Makes the reply wait for all latched shards, because it tells of changes that its commands have not made
-   * (rule "durable before visible").
+   * Makes the reply wait until all latched shards are durable, because it reveals changes that this request's commands
+   * did not make (rule "durable before visible").
    */
   private showAllChanges(): void {
     const { latched, latchedCount } = this.atomicBatch;
@@ -184,7 +185,7 @@ export class SessionModes {
   private refuseInView(): string | null {
     const { readView, tracking } = this.session;
     if (readView === null) return null;
-    // A cache would keep an old value whose invalidation has passed.
+    // A client-side cache would keep an old value forever, because that value's invalidation has already happened.
     if (tracking !== null) return NO_TRACKING;
     if (!(readView instanceof ClientSnapshot)) return this.commits || this.command.isWrite ? HISTORY_IS_FIXED : null;
     if (this.command.isWrite) return ONLY_IN_EXEC;
@@ -213,14 +214,14 @@ export class SessionModes {
   }
 
   /**
-   * Ends the request, whose reply begins at `mark`. `isWhole` means that no part of the reply comes later from another
-   * thread.
+   * Stores the CLIENT ONCE record, if any, for the request whose reply begins at `mark`. `isWhole` is false if part of
+   * the reply arrives later from another thread; the reply is then not stored.
    */
   finish(reply: ReplyWriter, mark: number, isWhole = true): void {
     const { once, executor } = this;
     this.args = null;
     if (once === null) return;
-    // A user who may read all keys must not find the reply of CONFIG GET in one.
+    // Do not store replies of admin commands such as CONFIG GET, because any user who may read all keys could see them.
     const hasSecrets = this.session.multi?.commands.some(({ flagBits }) => (flagBits & FLAG.admin) !== 0);
     if (!this.facts.overMemory()) this.spareBytes = SPARE_BYTES;
     try {
@@ -268,7 +269,7 @@ export class SessionModes {
         const arg = router.keyArgs[i];
         const shard = router.locateAhead(args, arg);
         args.located = 0;
-        // A command with a key that is too long has no latches, and fails.
+        // Skip a key that is too long: its command has no latches and will fail.
         if (shard < 0 || !this.atomicBatch.holds(shard)) continue;
         if (!visit(shard, db, args.keyHash, args.buf.subarray(args.starts[arg], args.ends[arg]), isWritten))
           return false;

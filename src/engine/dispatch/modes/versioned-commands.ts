@@ -1,6 +1,6 @@
 /**
- * Runs handlers once versions are in use: notes the keys that a command changes, and lets it read the view of its
- * connection. Each executor has one object, which runs under the latches.
+ * Wraps command handlers once versioning is enabled: marks the keys that a command changes, and redirects reads to the
+ * connection's view. Each executor has one instance, which runs under the latches.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -22,11 +22,11 @@ const isOnlyRead = (spec: KeySpec): boolean => spec.flags.includes('RO');
 
 /** Wraps the handlers of data commands while snapshots or histories are in use. */
 export class VersionedCommands {
-  /** The view that the commands of the running atomic batch read, or null for the present. */
+  /** The view that the commands of the running atomic batch read, or null if they read the live data. */
   readView: ReadView | null = null;
   /**
-   * Hashes of the keys that the batch may write. They have not changed since `readView`, so it reads them in the
-   * present.
+   * The hashes of the keys that the batch may write. These keys have not changed since `readView` was opened, so the
+   * batch reads them from the live data.
    */
   readonly writable = new Set<number>();
   private readonly executor: Executor;
@@ -58,7 +58,7 @@ export class VersionedCommands {
     const mutations = executor.mutations();
     command.run!(ctx, args, reply);
     const isRecorded = ctx.dirty > 0 || ctx.hasExplicitEffects;
-    // Some changes have no record, such as the time when a consumer was last seen.
+    // Also mark the keys after changes that produce no record, such as updating a stream consumer's seen time.
     if (isRecorded || executor.mutations() !== mutations) this.markKeys(keys);
     if (isRecorded && entries !== null) for (const entry of entries) versions.keep(entry);
   }
@@ -77,7 +77,10 @@ export class VersionedCommands {
     return count;
   }
 
-  /** Notes that the first `keys` key arguments have changed. A command without keys may have changed any. */
+  /**
+   * Marks the keys in the first `keys` elements of `router.keyArgs` as changed. If there are none, marks all keys of
+   * the held shards.
+   */
   private markKeys(keys: number): void {
     const { ctx } = this;
     const { shards } = this.versions;
@@ -117,8 +120,8 @@ export class VersionedCommands {
   }
 
   /**
-   * Returns the error for a write on a snapshot, or null. Only commands of scripts are refused here: the others were
-   * checked before the batch.
+   * Returns the error for a write while a snapshot is open, or null. Only commands called by scripts are rejected here,
+   * because all other commands were checked before the batch started.
    */
   private refuseWrite(command: Command, args: Args): string | null {
     if (!this.ctx.inScript || this.isWritable(command, args)) return null;
@@ -148,7 +151,7 @@ export class VersionedCommands {
   }
 }
 
-/** Returns true if the command declares no keys at all, or reads others than those it names, as SORT with BY can. */
+/** Returns true if the command declares no keys, or reads keys that are not among its arguments, as SORT BY can. */
 export function hasUnnamedKeys({ spec }: Command, args: Args): boolean {
   return spec.keys.length === 0 || (spec.readsUnnamedKeys?.(args) ?? null) !== null;
 }

@@ -1,6 +1,6 @@
 /**
- * The shards whose data the replies of the running batch show, and whether the batch changed data. The outbox delays
- * the replies until these changes are as durable as the policies require (rule "durable before visible",
+ * Tracks which shards' data the replies of the current batch reflect, and whether the batch changed data. The outbox
+ * delays the replies until those changes are as durable as the sync policies require (rule "durable before visible",
  * rule "written before the reply").
  */
 
@@ -8,25 +8,26 @@ import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { ReplyLedger } from './reply-ledger.ts';
 import { WrittenReplies } from './written-replies.ts';
 
-/** The position that stands for the head of the journal when the batch ends. */
+/** A placeholder position that stands for the journal's head at the end of the batch. */
 export const HEAD = Number.POSITIVE_INFINITY;
 
 /**
- * Collects what the replies of one batch must wait for: the shards that they show, and the position in each journal.
+ * Collects what the replies of one batch must wait for: the shards whose data they reflect, and a position in each
+ * shard's journal.
  */
 export class BatchEffects {
-  /** The shards, each once, in the first `touchedCount` elements. */
+  /** The distinct shards that the batch has used, in the first `touchedCount` elements. */
   readonly touched: Int32Array;
   touchedCount = 0;
   /** A flag for each shard: 1 if replies may have to wait until its journal is synced. */
   readonly waits: Uint8Array;
-  /** A journal position for each touched shard. The replies show no change after it. */
+  /** For each touched shard, the journal position up to which the replies may reflect changes. */
   readonly shown: Float64Array;
-  /** The batch changed data. */
+  /** True if the batch changed data. */
   wrote = false;
   /** The replies that acknowledge changes. */
   readonly written = new WrittenReplies();
-  /** It is null if the local journal decides alone when a change is committed. */
+  /** The ledger of replies, or null if the local journal alone decides when a change is committed. */
   replies: ReplyLedger | null = null;
   private readonly marks: Uint8Array;
 
@@ -37,7 +38,9 @@ export class BatchEffects {
     this.marks = new Uint8Array(shards);
   }
 
-  /** Notes that the batch has read or changed this shard, and shows its changes up to `position`. */
+  /**
+   * Records that the batch has read or changed `shard`, and that its replies reflect changes up to journal `position`.
+   */
   touch(shard: number, position = HEAD): void {
     this.waits[shard] = 1;
     this.mark(shard, position);
@@ -54,16 +57,19 @@ export class BatchEffects {
     this.touched[this.touchedCount++] = shard;
   }
 
-  /** Notes that a command, whose reply begins at `start`, has published records. */
+  /** Records that a command, whose reply begins at `start`, has published records. */
   markWrite(command: CommandInfo, start: number): void {
-    // A command that reads can only have removed an expired key.
+    // A read publishes records only when it deletes an expired key, which does not count as a write by the client.
     if (!command.isWrite) return;
     this.wrote = true;
     this.replies?.markWrite(command);
     if (!command.handsOut) this.written.add(start);
   }
 
-  /** Forgets the batch. Call it at the end of a batch, or when its output is sent by another worker. */
+  /**
+   * Resets the state for the next batch. Call it at the end of a batch, or when another worker sends the batch's
+   * output.
+   */
   clear(): void {
     for (let i = 0; i < this.touchedCount; i++) {
       this.marks[this.touched[i]] = 0;

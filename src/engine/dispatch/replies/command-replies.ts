@@ -1,4 +1,4 @@
-/** The reply of a client's command: CLIENT REPLY decides whether it is sent, and the reply ledger notes it. */
+/** Post-processes the reply to a client's command: applies CLIENT REPLY, and records the reply in the reply ledger. */
 
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';
@@ -19,7 +19,7 @@ export interface CommandRepliesDeps {
   calls: CallStatistics;
 }
 
-/** Finishes and refuses commands. In all methods, `start` is where the reply begins in the reply buffer. */
+/** Completes or rejects commands. In all methods, `start` is the offset of the reply in the reply buffer. */
 export class CommandReplies {
   private readonly server: ServerContext;
   private readonly reply: ReplyWriter;
@@ -33,7 +33,7 @@ export class CommandReplies {
     this.calls = deps.calls;
   }
 
-  /** Works like `finish`, and also counts a command that has no duration on this thread. */
+  /** Like `finish`, but first counts the call. For a command whose duration was not measured on this thread. */
   countAndFinish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
     this.calls.countReply(command, this.reply, start);
     return this.finish(session, command, start);
@@ -53,7 +53,9 @@ export class CommandReplies {
     return this.redirect(session, command, command?.runsTransaction ? execRefused(error) : error, start);
   }
 
-  /** Works like `refuse`, but EXEC gets the error as it is, so that cluster clients can follow it. */
+  /**
+   * Like `refuse`, but does not wrap the error in EXECABORT for EXEC, so that cluster clients can follow the redirect.
+   */
   redirect(session: Session, command: CommandInfo | null, error: string, start: number): typeof ANSWERED {
     this.reply.error(error);
     if (command?.runsTransaction) session.leave();
@@ -93,7 +95,9 @@ export class CommandReplies {
     session.closeAfterReply = true;
   }
 
-  /** Takes a reply out of the buffer and passes it to a parked session. A reply that is cut closes the connection. */
+  /**
+   * Moves a reply from the reply buffer to a parked session. If the reply was truncated, closes the connection instead.
+   */
   complete(session: Session, start: number): void {
     const { reply } = this;
     const bytes = reply.copyFrom(start);

@@ -1,6 +1,6 @@
 /**
- * With durability rules: the shards whose journals must be synced before the reply of a command is sent
- * (rule "durable before visible", rule "durability by key").
+ * When durability rules are configured, determines the shards whose journals must be synced before a command's reply is
+ * sent (rule "durable before visible", rule "durability by key").
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -10,8 +10,8 @@ import type { Command } from '../../api/command.ts';
 import type { CommandContext } from '../../api/command-context.ts';
 
 /**
- * Sets `waits`, by shard, for a command that is about to run. The first `keys` elements of `keyArgs` are the arguments
- * that are keys.
+ * Sets `waits[shard]` to 1 for each shard whose sync the reply must wait for. Call it before the command runs. The
+ * first `keys` elements of `keyArgs` are the indexes of the key arguments.
  */
 export function recordWaits(
   ctx: CommandContext,

@@ -1,29 +1,29 @@
 /**
- * Keeps track of which replies of the running batch show data, and which acknowledge a write. It exists only where a
- * commit can fail after the command has run. Its notes travel with the held output to CommitWait
+ * Tracks which replies of the current batch return data and which acknowledge a write. A ledger exists only if a commit
+ * can fail after the command has run. Its entries are passed with the delayed output to CommitWait
  * (src/server/net/commit-wait.ts).
  */
 import type { Session } from '../../api/session/session.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 
 export interface ReplyLedger {
-  /** How often commits have failed on this worker. */
+  /** The number of commit failures on this worker so far. */
   readonly failures: number;
-  /** The reply to a write of which nobody knows whether it is committed. */
+  /** The error reply for a write that may or may not have been committed. */
   readonly unknownOutcome: Buffer;
-  /** Notes that the running command uses this shard. It is called under the shard's latch. */
+  /** Records that the running command uses `shard`. Called under the shard's latch. */
   recordUse(shard: number): void;
-  /** Notes that the running command has just published records. */
+  /** Records that the running command has just published records. */
   markWrite(command: CommandInfo): void;
-  /** Notes that another command has served a blocked client, which has written in one of these shards. */
+  /** Records that the blocked client `session` was served by another command, and wrote to one of `shards`. */
   recordServed(session: Session, shards: readonly number[]): void;
-  /** Notes that a command on data has ended. Its reply is [start, end) of the reply buffer. */
+  /** Records a completed data command, whose reply occupies [start, end) of the reply buffer. */
   add(session: Session, start: number, end: number): void;
-  /** Notes that the reply at `start` is that of an EXEC which has run in an earlier batch. */
+  /** Records that the reply at `start` belongs to an EXEC that ran in an earlier batch. */
   addLateExec(start: number): void;
-  /** Notes that pushes that show changes are at [start, end) of the reply buffer. */
+  /** Records that [start, end) of the reply buffer contains push messages that reveal changes. */
   addPushes(start: number, end: number): void;
-  /** Returns a copy of the notes of this batch. */
+  /** Returns a copy of the entries of the current batch. */
   copyOffsets(): number[];
   endBatch(): void;
 }

@@ -1,9 +1,9 @@
 /**
- * Finds the journal positions that the reply of a command shows, and names the keys that it has changed
+ * Determines the journal positions on which a command's reply depends, and records the keys that the command changed
  * (rule "replies wait for their keys"). Runs under the latches.
  *
- * Invariant 1: a command whose reach is its keys reads and changes no other key. Any other command may use every key of
- *              its shards.
+ * Invariant 1: a command with REACH.keys reads and changes only the keys in its arguments. Any other command may use
+ * every key of its shards.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -15,7 +15,9 @@ import { REACH } from '../../api/spec/command-info.ts';
 import type { ShardRouter } from '../shard-router.ts';
 import { type BatchEffects, HEAD } from './batch-effects.ts';
 
-/** Marks the positions in the running batch. Call `atStart` for each latched shard, and `note` after each command. */
+/**
+ * Stores the journal positions in BatchEffects. Call `atStart` for each latched shard, and `record` after each command.
+ */
 export class ShownKeys {
   private readonly ctx: CommandContext;
   private readonly journals: readonly Journal[];
@@ -30,8 +32,8 @@ export class ShownKeys {
   }
 
   /**
-   * Returns the position that an operation shows of a latched shard before it uses a key: FCALL, for example, shows
-   * FUNCTION LOAD. Call it after `ctx.begin`.
+   * Returns the journal position of a latched shard on which an operation depends even before it uses a key. For
+   * example, FCALL depends on an earlier FUNCTION LOAD. Call it after `ctx.begin`.
    */
   atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
@@ -42,8 +44,8 @@ export class ShownKeys {
   }
 
   /**
-   * Notes the keys of a command that has run. `additions` is that of `changes` before the command; they differ if it
-   * has removed an expired key.
+   * Records the keys of a command that has run. `additions` is the value of `changes.additions` before the command. The
+   * two differ if the command deleted an expired key.
    */
   record(command: Command, args: Args, changes: KeyChanges, additions: number): void {
     const { ctx, router } = this;

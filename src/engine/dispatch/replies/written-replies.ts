@@ -1,13 +1,12 @@
 /**
- * Where the replies that acknowledge a change are in the reply buffer. If the disk fails, the records of these changes
- * are in memory only, and would be lost if the process ended: the outbox (src/server/net/outbox.ts) sends an error
- * instead of these replies. Replies to reads are sent unchanged.
+ * Tracks the offsets in the reply buffer of replies that acknowledge a change. If the disk fails, the records of these
+ * changes exist only in memory and would be lost if the process exited, so the outbox (src/server/net/outbox.ts)
+ * replaces these replies with an error. Replies to reads are sent unchanged.
  *
- *   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     in ascending order of the position in the
- *           buffer
+ *   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     ascending by buffer position
  *                                            ^ the next entries are elements of EXEC's reply; only these are replaced
  *
- * Invariant: `add` runs for each write, so it is one comparison and one store.
+ * Invariant: `add` runs for every write, so it costs only one comparison and one store.
  */
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -17,14 +16,16 @@ const ELEMENTS = -1;
 const MINUS = 45;
 const LF = 10;
 
-/** The list for one reply buffer. Entries stay until `clear`, and `between` copies those of ended batches. */
+/**
+ * The offsets for one reply buffer. Entries are kept until `clear`. `between` copies the entries of finished batches.
+ */
 export class WrittenReplies {
   private offsets = new Int32Array(INITIAL_CAPACITY);
   private count = 0;
   /** The index in `offsets` where the running batch begins. */
   private batch = 0;
 
-  /** Notes that the reply that begins at `start` of the buffer acknowledges a change. */
+  /** Records that the reply at offset `start` of the buffer acknowledges a change. */
   add(start: number): void {
     if (this.count === this.offsets.length) this.grow();
     this.offsets[this.count++] = start;
@@ -52,7 +53,7 @@ export class WrittenReplies {
     if (at > this.batch && this.offsets[at - 1] === start) this.count = at - 1;
   }
 
-  /** Forgets the running batch, whose output another worker sends. */
+  /** Discards the entries of the current batch, because another worker sends its output. */
   dropBatch(): void {
     this.count = this.batch;
   }
@@ -83,8 +84,8 @@ export class WrittenReplies {
 }
 
 /**
- * Copies the replies `bytes`, which began at `start` of the buffer, and replaces each one that acknowledges a change by
- * the result of `error`. Replies that are errors stay.
+ * Returns a copy of the replies in `bytes` in which each reply listed in `offsets` is replaced with the result of
+ * `error`. `start` is the offset that `bytes` had in the reply buffer. Replies that are already errors are kept.
  */
 export function withErrors(bytes: Buffer, start: number, offsets: Int32Array, error: () => Buffer): Buffer {
   const parts: Buffer[] = [];

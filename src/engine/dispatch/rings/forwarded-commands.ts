@@ -28,7 +28,7 @@ import {
 } from './ring-messages.ts';
 import type { RingTransport } from './ring-transport.ts';
 
-/** The sender encodes a message, and the receiver collects and decodes it. */
+/** A message exists in up to three copies: encoded by the sender, and collected and decoded by the receiver. */
 const COPIES_PER_MESSAGE = 3;
 const REPLY_TOO_LONG = 'ERR the reply is too long to be passed on between threads';
 
@@ -42,12 +42,15 @@ export interface ForwardedCommandsDeps {
   counters: Float64Array;
 }
 
-/** Both roles of one worker: it forwards the commands of its clients, and replies to those of other workers. */
+/**
+ * Implements both sides of forwarding for one worker: sends its clients' commands to other workers, and replies to the
+ * commands that other workers have forwarded.
+ */
 export class ForwardedCommands {
   private readonly deps: ForwardedCommandsDeps;
   /** The sessions that wait for a reply, by request number. */
   private readonly sessions: (Session | null)[] = [];
-  /** See CommandLatches.beginWait, by request number. */
+  /** The result of CommandLatches.beginWait for each forwarded command, by request number. */
   private readonly waitBeganMs: number[] = [];
   private readonly freeRequests: number[] = [];
 
@@ -55,7 +58,7 @@ export class ForwardedCommands {
     this.deps = deps;
   }
 
-  /** No reply is outstanding. */
+  /** True if no forwarded command is waiting for its reply. */
   get isEmpty(): boolean {
     return this.freeRequests.length === this.sessions.length;
   }
@@ -70,7 +73,7 @@ export class ForwardedCommands {
     if (bytes > transport.maxMessageBytes(owner) || !hasRoomForBuffers(COPIES_PER_MESSAGE * bytes)) return false;
     const tracks = reads.readerWorker >= 0;
     if (tracks) executor.rememberReads(command, args, reads, session);
-    // The owner copies long values itself.
+    // Free this thread's copies of large values, because the owning worker makes its own.
     executor.ctx.large.dropPrivates();
     session.park();
     counters[COUNTER.forwardedCommands]++;
@@ -103,8 +106,8 @@ export class ForwardedCommands {
   }
 
   /**
-   * Sends the reply that begins at `start` of the reply buffer to `worker`, whose client the command came from. That
-   * worker delays it until the changes that it shows are durable. A reply that is cut travels as an empty one.
+   * Sends the reply at `start` of the reply buffer to `worker`, which forwarded the command. That worker delays the
+   * reply until the changes that it reflects are durable. A truncated reply is sent as an empty reply.
    */
   sendReply(worker: number, request: number, start: number): void {
     const { transport, executor, reply } = this.deps;

@@ -7,21 +7,20 @@
  *   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count, bit 31 as above
  *             f64 ms that the command ran | u32 shards[count] | reply bytes
  *
- * SERVED ends the waiting of a blocked client (rule "serve before release"); the sender has taken the client's claim
- * word.
+ * SERVED unblocks a blocked client (rule "serve before release"). The sender has already taken the client's claim word.
  *
- * The shards of a REPLY or a SERVED are those whose changes it shows: the client gets the reply when their journals are
- * as durable as their policies require (rule "durable before visible"). A REPLY shows them up to a position only
- * (BatchEffects.shown).
+ * A REPLY or SERVED lists the shards whose changes the reply reflects. The client receives the reply once the journals
+ * of those shards are as durable as their policies require (rule "durable before visible"). A REPLY also gives the
+ * journal position up to which each shard must be durable (BatchEffects.shown).
  *
- * `request` identifies the waiting connection of the sender of a FORWARD; the REPLY returns it.
+ * `request` identifies the waiting connection on the worker that sent the FORWARD. The REPLY echoes it.
  */
 import { Args } from '../../../resp/args.ts';
 
 export const MESSAGE = { forward: 1, reply: 2, served: 3 } as const;
 /**
- * How the waiting ended: with a reply, or by CLIENT UNBLOCK, with a timeout or an error. `again` means that the command
- * must run again.
+ * How a client was unblocked: `reply` if its command ran, `timeout` or `error` for the two modes of CLIENT UNBLOCK, and
+ * `again` if its command must be run again.
  */
 export const SERVED_KIND = { reply: 0, timeout: 1, error: 2, again: 3 } as const;
 
@@ -43,7 +42,7 @@ export function replyShard(buf: Buffer, start: number, i: number): number {
   return buf.readUInt32LE(start + REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES);
 }
 
-/** Returns the position up to which the reply shows the changes of the i-th shard. */
+/** Returns the journal position of the i-th shard up to which the reply reflects changes. */
 export function replyPosition(buf: Buffer, start: number, i: number): number {
   return buf.readDoubleLE(start + REPLY_HEADER_BYTES + i * REPLY_SHARD_BYTES + 4);
 }
@@ -168,7 +167,7 @@ export interface Served {
   ticket: number;
   /** A SERVED_KIND. */
   kind: number;
-  /** The shard whose request the sender has dropped completely, or -1. */
+  /** The shard from whose waiter queues the sender has already removed the client's request completely, or -1. */
   droppedShard: number;
   wrote: boolean;
   /** Running time of the command. */

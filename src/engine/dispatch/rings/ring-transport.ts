@@ -1,12 +1,12 @@
 /**
- * Messages between this worker and the others, through one ring for each direction of each pair
- * (native-free-shm/sync/ring.ts). A message that finds its ring full waits here; the order is kept. `publish` makes
- * messages visible, once per batch.
+ * Exchanges messages between this worker and the other workers, through one ring per direction for each pair of workers
+ * (native-free-shm/sync/ring.ts). If a ring is full, messages are queued here in order. `publish` makes the messages
+ * visible to their receivers, once per batch.
  */
 import { MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
 import type { RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
 
-/** Messages read from a worker before the sockets get their turn. */
+/** The maximum number of messages read from each worker per poll, so that sockets are not starved. */
 const MESSAGES_PER_POLL = 256;
 
 /** This worker's ends of the rings, by worker; null at its own index. The lists grow when workers start. */
@@ -20,14 +20,17 @@ export interface WorkerRings {
 
 type MessageHandler = (kind: number, buf: Buffer, start: number, end: number) => void;
 
-/** One worker's end. A buffer that is passed to `send` may be kept, so it must not change afterwards. */
+/**
+ * One worker's endpoint. `send` may keep a reference to the message buffer, so the caller must not modify it
+ * afterwards.
+ */
 export class RingTransport {
-  /** This worker. */
+  /** This worker's number. */
   readonly worker: number;
   /** The worker whose message is being handled. */
   sender = 0;
   private readonly rings: WorkerRings;
-  /** The messages that found the ring full, by worker. */
+  /** The messages that are waiting for free space in a ring, by receiving worker. */
   private readonly queues: { kind: number; message: Buffer }[][];
   /** A flag for each worker: 1 if messages were written since the last `publish`. */
   private readonly unpublished: Uint8Array;
@@ -52,7 +55,7 @@ export class RingTransport {
       queue.push({ kind, message });
   }
 
-  /** Handles messages of the other workers, and sends what waited for free space. */
+  /** Passes the messages from other workers to `handle`, and sends queued messages for which there is now space. */
   receive(handle: MessageHandler): void {
     for (let worker = 0; worker < this.rings.from.length; worker++) {
       this.sender = worker;
@@ -72,7 +75,7 @@ export class RingTransport {
     return this.queues[worker].length === 0 && (this.rings.to[worker]?.usedBytes() ?? 0) === 0;
   }
 
-  /** No message waits to be read or written by this worker. */
+  /** True if this worker has no unread incoming messages and no queued outgoing messages. */
   get isIdle(): boolean {
     return !this.hasMore() && this.queues.every((queue) => queue.length === 0);
   }

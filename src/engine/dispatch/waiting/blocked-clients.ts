@@ -1,18 +1,18 @@
 /**
- * The clients of one thread that wait in a blocking command (rule "serve before release").
+ * The clients of one thread that are waiting in a blocking command (rule "serve before release").
  *
  *   the handler finds nothing ──► block: a ticket, and requests in the queues of the keys' shards ──► the session is parked
  *
- *   The waiting ends when a thread takes the client's claim word: a command of any thread that serves the client, the
- *   timeout, CLIENT
- *   UNBLOCK, or the end of the connection. Other threads then send a SERVED message.
+ * A client is unblocked by whichever thread first takes its claim word: for a command on any thread that serves the
+ * client, a timeout, CLIENT UNBLOCK, or a disconnect. If that is not the client's own thread, it sends a SERVED
+ * message.
  *
- * Invariant 1: a blocked session is parked, and only here.
- * Invariant 2: a thread takes the claim word before it replies; if that fails, another thread has ended the waiting.
- *              For each claim that another thread took, a SERVED message arrives, even if the client has disconnected:
- *              it says which requests are left to be removed.
- * Invariant 3: requests that have ended are removed later, under the latch of their shard. They have no effect any
- *              more.
+ * Invariant 1: a blocked session is parked, and no other component is responsible for it.
+ * Invariant 2: a thread takes the claim word before it replies. If that fails, another thread has unblocked the client.
+ * Each claim by another thread is followed by a SERVED message, even if the client has disconnected, because the
+ * message says which requests still have to be removed.
+ * Invariant 3: the requests of an unblocked client have no effect, and are removed later under the latch of their
+ * shard.
  */
 
 import {
@@ -40,7 +40,7 @@ import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
 import { DeadlineQueue } from './deadline-queue.ts';
 
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
-/** Requests that are removed per acquisition of a latch. */
+/** The maximum number of waiter queue entries removed per latch acquisition. */
 export const WAITERS_PER_PIECE = 8;
 /** How the reply begins if the client's user lost the right to run the command while it waited. */
 const DENIED = Buffer.from('-NOPERM');
@@ -49,7 +49,7 @@ export const ROLE_CHANGED =
 /** No timeout. */
 const NEVER_MS = Number.POSITIVE_INFINITY;
 
-/** Parts that exist only after BlockedClients. */
+/** The dependencies that are constructed after BlockedClients, and are passed in through `attach`. */
 export interface BlockedAnswers {
   readonly executor: Executor;
   readonly reply: ReplyWriter;
@@ -59,16 +59,16 @@ export interface BlockedAnswers {
   runAgain(session: Session, command: Command, args: Args): void;
 }
 
-/** The waiting ended without a command. */
+/** The result for a client that was unblocked without running its command, for example by a timeout. */
 const NO_COMMAND: Pick<Served, 'shards' | 'wrote' | 'ranMs'> = { shards: [], wrote: false, ranMs: 0 };
 
 const nothing = (reply: ReplyWriter): void => reply.nullArray();
 
-/** Keeps the blocked clients of one worker and their timeouts, and sends their replies when the waiting ends. */
+/** Tracks one worker's blocked clients and their timeouts, and sends each client's reply when it is unblocked. */
 export class BlockedClients implements WaitingClients {
   /** The waiter queues of each shard. */
   readonly queues: readonly WaiterQueues[];
-  /** Messages about clients whose waiting has ended; sent at the end of the batch. */
+  /** SERVED messages for clients that this thread has unblocked. They are sent at the end of the batch. */
   readonly outgoing: Served[] = [];
   private readonly latches: readonly Latch[];
   private readonly clients: ClientRecords;
@@ -112,7 +112,7 @@ export class BlockedClients implements WaitingClients {
     this.answers = answers;
   }
 
-  /** No client of this worker waits, and no SERVED message is due. */
+  /** True if no client of this worker is blocked and no SERVED message is waiting to be sent. */
   get isEmpty(): boolean {
     return this.blocked.size === 0 && this.outgoing.length === 0;
   }
@@ -124,7 +124,7 @@ export class BlockedClients implements WaitingClients {
     return this.queues.reduce((sum, queues) => sum + queues.keyCount(), 0);
   }
 
-  /** Returns the number of keys whose deletion ends the waiting of a client. */
+  /** Returns the number of keys whose deletion would unblock a client. */
   endCount(): number {
     return this.queues.reduce((sum, queues) => sum + queues.endCount(), 0);
   }
@@ -146,7 +146,7 @@ export class BlockedClients implements WaitingClients {
     timeoutMs: number,
     runsAgain: boolean,
   ): boolean {
-    // The copy can be refused, so it comes before the client is in any queue.
+    // Copy the arguments before the client is added to any queue, because the allocation can fail.
     const ownArgs = args.copyOwned();
     const ticket = this.clients.newClaimTicket(session.record);
     const requests: ShardRequest[] = [];
@@ -210,7 +210,7 @@ export class BlockedClients implements WaitingClients {
     reply: ReplyWriter,
   ): void {
     if (awaited !== null) {
-      // The order matters (rule "register, then check again").
+      // Request the sync before checking durability (rule "register, then check again").
       this.awaitSync(session, awaited.positions);
       if (awaited.areDurable()) return answer(reply);
     }
@@ -259,9 +259,9 @@ export class BlockedClients implements WaitingClients {
     this.schedule(first.deadlineMs);
   }
 
-  // ---- end by this thread
+  // ---- unblocking by this thread
 
-  /** Ends waits that have timed out. */
+  /** Unblocks the clients whose timeout has elapsed. */
   expire(): void {
     const now = this.nowMs();
     this.scheduledMs = NEVER_MS;
@@ -285,19 +285,19 @@ export class BlockedClients implements WaitingClients {
     this.answers!.runAgain(session, withHandlers(command), args);
   }
 
-  /** Ends waits for journal positions that are durable now. */
+  /** Unblocks the clients whose awaited journal positions are now durable. */
   checkJournals(): void {
     if (this.asking.size === 0) return;
     this.endDurable();
     if (this.asking.size === 0) return;
-    // The order matters (rule "register, then check again").
+    // Request the syncs, and only then check durability again (rule "register, then check again").
     for (const { session, awaited } of this.asking) this.awaitSync(session, awaited!.positions);
     this.endDurable();
   }
 
   /**
-   * Requests a sync, unless the client waits only for replicas: then each sync would wake this thread, which would
-   * request the next.
+   * Requests a sync of `positions` unless they are already synced, as when the client only waits for replicas.
+   * Otherwise each sync would wake this thread, which would request another sync, in an endless loop.
    */
   private awaitSync({ server }: Session, positions: readonly number[]): void {
     if (!areSynced(server.journals, positions)) this.answers!.executor.awaitJournal(positions);
@@ -309,20 +309,20 @@ export class BlockedClients implements WaitingClients {
     }
   }
 
-  /** Ends a wait of `blockUntil` before its timeout. */
+  /** Unblocks a client that `blockUntil` blocked, without waiting for its timeout. */
   endNow(blocked: BlockedCommand): void {
     if (this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
   }
 
   /**
-   * Takes the client's claim word. Returns false if another thread has ended the waiting; its SERVED message will
-   * arrive.
+   * Takes the client's claim word. Returns false if another thread has already unblocked the client, in which case a
+   * SERVED message will arrive.
    */
   private claim({ session, ticket }: BlockedCommand): boolean {
     return this.clients.claim(this.clients.claimIndex(session.record), ticket);
   }
 
-  /** Ends the waiting without a reply, on RESET or when the connection ends. */
+  /** Unblocks a client without sending a reply, on RESET or disconnect. */
   leave(session: Session): void {
     const { blocked } = session;
     if (blocked === null) return;
@@ -350,13 +350,17 @@ export class BlockedClients implements WaitingClients {
     }
   }
 
-  // ---- end by another thread, or by a command of this one
+  // ---- unblocking by another thread, or by a command on this thread
 
-  /** Runs CLIENT UNBLOCK on any thread. Returns false if client `id`, with this record, does not wait. */
+  /**
+   * Implements CLIENT UNBLOCK for a client of any thread. Returns false if client `id`, whose shared record is
+   * `record`, is not blocked.
+   */
   unblock(record: number, id: number, withError: boolean): boolean {
     const { clients } = this;
     const ticket = clients.claimTicket(record);
-    // If the record belongs to another client by now, the ticket is older than that client's own.
+    // The ticket is read before the id, so if the record is reused in between, the ticket is stale and cannot claim the
+    // new client.
     if ((ticket & 1) !== 0 || clients.read(record)?.id !== id) return false;
     if (!clients.claim(clients.claimIndex(record), ticket)) return false;
     const kind = withError ? SERVED_KIND.error : SERVED_KIND.timeout;
@@ -377,8 +381,9 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Ends blocked writes when the server has become a replica, because only its master hands out elements. WAIT and
-   * WAITAOF end, too: a synchronization may drop their writes, and the offsets of the new history would confirm them.
+   * Unblocks blocked writes with an error after this server has become a replica, because only the master may pop
+   * elements. WAIT and WAITAOF are also unblocked: a resynchronization may discard their writes, and the offsets of the
+   * new replication history would wrongly confirm them.
    */
   endWrites(): void {
     for (const blocked of [...this.blocked.values()])
@@ -387,8 +392,8 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Ends the waits in shards that this node no longer serves. Returns false if another thread has claimed a client,
-   * whose SERVED message is due.
+   * Unblocks, with an error, the clients that wait on shards that this node no longer serves. Returns false if another
+   * thread has claimed such a client and its SERVED message is still outstanding.
    */
   endInShards(isInside: (shard: number) => boolean): boolean {
     let hasEnded = true;
@@ -400,7 +405,10 @@ export class BlockedClients implements WaitingClients {
     return hasEnded;
   }
 
-  /** Ends each wait for keys for which `refuse` returns an error. A placement calls it when slots leave. */
+  /**
+   * Unblocks each client that waits for keys and for which `refuse` returns an error, with that error as the reply.
+   * Called by a placement when this node loses slots.
+   */
   endRefused(refuse: (blocked: BlockedCommand) => string | null): void {
     for (const blocked of [...this.blocked.values()]) {
       const error = blocked.requests.length === 0 ? null : refuse(blocked);
@@ -430,7 +438,8 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Sends the reply. The third parameter describes the command that served the client (rule "durable before visible").
+   * Unblocks the client and sends the reply that `write` produces. The third parameter describes the command that
+   * served the client, so that the reply can wait for its changes (rule "durable before visible").
    */
   private answer(
     blocked: BlockedCommand,
@@ -446,7 +455,7 @@ export class BlockedClients implements WaitingClients {
     if (session.peer === null) return;
     this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
     for (const shard of shards) executor.batch.touch(shard);
-    // A timeout shows something too: that the keys were empty.
+    // Even a timeout reveals that the keys were empty, so the reply must wait for their shards.
     for (const { shard } of blocked.requests) {
       executor.batch.touch(shard);
       executor.batch.replies?.recordUse(shard);

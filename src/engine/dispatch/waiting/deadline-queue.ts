@@ -3,13 +3,13 @@
 export interface Due {
   /** The deadline, in monotonic ms. */
   deadlineMs: number;
-  /** Its index in the heap, or -1. The queue sets it. */
+  /** The item's index in the heap, or -1 if it is not queued. Maintained by the queue. */
   heapIndex: number;
 }
 
 /**
- * Items with deadlines, the earliest first. A binary heap in which each item knows its index, so that any item can be
- * removed. `heapIndex` must be -1 while an item is in no queue.
+ * A binary min-heap ordered by deadline. Each item stores its heap index, so that any item can be removed. `heapIndex`
+ * must be -1 while an item is not in a queue.
  */
 export class DeadlineQueue<T extends Due> {
   private readonly heap: T[] = [];

@@ -1,6 +1,6 @@
 /**
- * Finds the commands that must wait for MIGRATE (rule "a moving key does not change"). It is asked under the latches,
- * and only if one of their shards has INTEREST.locks. The end of a lock wakes all workers.
+ * Determines which commands must wait for MIGRATE (rule "a moving key does not change"). Called under the latches, and
+ * only if a latched shard has INTEREST.locks. Unlocking a key wakes all workers.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -13,13 +13,13 @@ import type { ShardRouter } from '../shard-router.ts';
 
 export const KEY_IS_MOVING = 'TRYAGAIN An earlier MIGRATE of this transaction has not moved the key yet';
 
-/** Only answers questions: it neither takes locks nor parks commands. */
+/** Checks commands against the locked keys. It does not lock keys or park commands itself. */
 export class KeyLocks {
   private readonly ctx: CommandContext;
   private readonly router: ShardRouter;
   private readonly tables: readonly InterestTable[];
 
-  /** `tables` has the table of each shard. */
+  /** `tables` contains the interest table of each shard. */
   constructor(ctx: CommandContext, router: ShardRouter, tables: readonly InterestTable[]) {
     this.ctx = ctx;
     this.router = router;
@@ -42,7 +42,7 @@ export class KeyLocks {
     });
   }
 
-  /** Looks only at keys of the held shards. */
+  /** Returns true if any of the command's keys in a held shard is locked. Always false for a record. */
   isAnyKeyLocked(command: CommandInfo, args: Args): boolean {
     const { ctx, router } = this;
     const keys = router.keysOf(command, args);

@@ -45,7 +45,10 @@ export function continueBuild(executor: Executor, build: PayloadBuild, priority:
   return GATE;
 }
 
-/** Frees the value if no key has it: the command was refused, or its client has gone. */
+/**
+ * Schedules freeing the built value if it was not stored in a key, because the command was rejected or its client
+ * disconnected.
+ */
 export function endBuild({ latching }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
   if (build?.hasValue) cleanup.addInUnit(dropBuild(build, latching.latches[build.ks.shard]));
 }

@@ -1,6 +1,7 @@
 /**
- * Commands that wait for CLIENT PAUSE, a brief load, or snapshot memory (rule "announce before changing"). They have
- * not begun to run. Afterwards each goes through the dispatcher as if it had just arrived, in the order of arrival.
+ * Commands that have not started yet because they wait for the end of CLIENT PAUSE or a brief load, or for snapshot
+ * memory (rule "announce before changing"). Afterwards they are dispatched again in arrival order, as if newly
+ * received.
  */
 
 import type { Args } from '../../../resp/args.ts';
@@ -12,11 +13,13 @@ import { COUNTER } from '../../stats/server-counters.ts';
 interface Paused {
   session: Session;
   args: Args;
-  /** The bits of WAIT_BITS for which it waits. */
+  /** The WAIT_BITS that were set when the command was paused. */
   bits: number;
 }
 
-/** One thread's list. It does not watch the state: the commands wait until `resume` is called. */
+/**
+ * One thread's paused commands. This class does not monitor the server state: commands wait until `resume` is called.
+ */
 export class PausedCommands {
   private list: Paused[] = [];
   /** This thread's counters. */
@@ -34,7 +37,10 @@ export class PausedCommands {
     if ((bits & STATE.snapshotFull) !== 0) this.counters[COUNTER.throttledWrites]++;
   }
 
-  /** Calls `run` for the commands that need not wait any more in state `bits`. Forgets sessions that have ended. */
+  /**
+   * Calls `run` for each command for which a reason to wait has cleared in the state `bits`. Drops the commands of
+   * disconnected clients.
+   */
   resume(bits: number, run: (session: Session, args: Args) => void): void {
     if (this.list.length === 0) return;
     const list = this.list;

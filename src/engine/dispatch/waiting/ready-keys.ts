@@ -1,26 +1,25 @@
 /**
- * Serves blocked clients when a command has changed the keys that they wait for: at the end of the command, under its
- * latches, first come first served (rule "serve before release"). Each client is served by a command context of its own
- * under the latches that are held already: its command is taken from the queue, the client is claimed, the handler
- * runs, and the effects are published. That can make keys of other clients ready.
+ * Serves blocked clients after a command has changed the keys that they wait for: at the end of that command, under its
+ * latches, in FIFO order (rule "serve before release"). Blocked clients are served in a separate command context, under
+ * the latches that are already held: the client's command is loaded from the queue, the client is claimed, the handler
+ * runs, and the effects are published. That can in turn make keys of other clients ready.
  *
  *   command publishes ──► ready: its keys that clients wait for ──► serve: per key, client after client ──► the latches are released
- *   a client needs another shard (BLMOVE): its latch is tried for some microseconds. If it is busy, the key's shard is
- *   *settling*
- *   (INTEREST.settling): no other command runs there until this thread has both latches (`settle`, called by the event
- *   loop, which holds no
- *   latch while it waits).
  *
- * The alternative was to take all latches that a client of the shard might need before each write. The bit costs other
- * commands only one test of a word that they read anyway.
+ * If a client needs another shard (BLMOVE), this thread spins on that shard's latch for a few microseconds. If the
+ * latch stays busy, the key's shard is marked as *settling* (INTEREST.settling), and no other command runs in it until
+ * this thread has acquired both latches. The event loop calls `settle` for that, and holds no latch while it waits.
  *
- * Invariant 1: no command runs between a change and the serving of the clients that wait for it, so none can take the
- *              element.
- * Invariant 2: a client is claimed when it is certain that its command will reply, and before anything changes.
- * Invariant 3: a claimed client gets a SERVED message after the latches are released
- *              (rule "nothing fails under a latch").
- * Invariant 4: INTEREST.settling of a shard is set while `SHARD.settlers`, the number of threads with unserved clients
- *              there, is not 0.
+ * The alternative would be to acquire, before each write, all latches that a blocked client of the shard might need.
+ * The settling bit costs other commands only one test of a word that they read anyway.
+ *
+ * Invariant 1: no command runs between a change and the serving of the clients that wait for it, so no other command
+ * can take the element.
+ * Invariant 2: a client is claimed only once its command is certain to reply, and before anything changes.
+ * Invariant 3: the SERVED message for a claimed client is sent after the latches are released
+ * (rule "nothing fails under a latch").
+ * Invariant 4: a shard has INTEREST.settling while `SHARD.settlers`, the number of threads with unserved clients in
+ * that shard, is not 0.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -57,7 +56,10 @@ const SERVED = 0;
 const SKIPPED = 1;
 const UNSETTLED = 2;
 
-/** One worker's object. `changed`, `flushing` and `swapping` only note keys; no client is served before `serve`. */
+/**
+ * Serves blocked clients for one worker. `changed`, `flushing` and `swapping` only mark keys as ready; `serve` then
+ * serves the clients.
+ */
 export class ReadyKeys {
   private readonly executor: Executor;
   private readonly ctx: CommandContext;
@@ -68,17 +70,20 @@ export class ReadyKeys {
   private readonly uptimeMs: () => number;
   private readonly nowMs: () => number;
   private readonly shards: number;
-  /** Ready keys (entries of the interest table) and their shards. Those before `head` are done. */
+  /** The queue of ready keys (interest table entries) and their shards. Elements before `head` have been processed. */
   private readonly readyShards: number[] = [];
   private readonly readyEntries: number[] = [];
   private head = 0;
   private serving = false;
   /**
-   * A flag for each shard: 1 if it is latched, by the command or for blocked clients. The latter are also in `extra`.
+   * A flag for each shard: 1 if it is latched, either by the command or for a blocked client. Shards latched for
+   * blocked clients are also listed in `extra`.
    */
   private readonly latched: Uint8Array;
   private readonly extra: number[] = [];
-  /** Keys with a client that needs a busy latch, and the shards that are needed. */
+  /**
+   * The ready keys (shard and entry) whose next client needs a busy latch. `needed` flags the shards to latch for them.
+   */
   private unsettledShards: number[] = [];
   private unsettledEntries: number[] = [];
   private readonly needed: Uint8Array;
@@ -105,7 +110,7 @@ export class ReadyKeys {
     queues: readonly WaiterQueues[];
     clients: ClientRecords;
     users: Users;
-    /** The list that collects the messages to the clients. */
+    /** The list to which the SERVED messages are appended (BlockedClients.outgoing). */
     outgoing: Served[];
     uptimeMs: () => number;
     /** Returns the time in unix ms. */
@@ -129,7 +134,7 @@ export class ReadyKeys {
 
   // ---- ready keys
 
-  /** Notes that a key of a held shard has changed. Clients that wait for it are served at the end of the command. */
+  /** Marks a changed key of a held shard as ready if clients wait for it. They are served at the end of the command. */
   changed(shard: number, db: number, hash: number, buf: Buffer, start: number, end: number): void {
     const queues = this.queues[shard];
     const entry = queues.entryOf(db, hash, buf, start, end);
@@ -142,12 +147,18 @@ export class ReadyKeys {
     this.readyEntries.push(entry);
   }
 
-  /** Notes that a database is about to be emptied. Returns true if a client waits for the deletion of a key in it. */
+  /**
+   * Call before a database is flushed. Marks the keys whose deletion unblocks a client, and returns true if there are
+   * any.
+   */
   flushing(shard: number, db: number): boolean {
     return this.queues[shard].endCount() > 0 && this.changedAll(shard, db, -1);
   }
 
-  /** Notes that a database is about to get the keys of `other`. Returns true if clients wait for keys in it. */
+  /**
+   * Call before database `db` is swapped with `other`. Marks the keys in `db` whose clients the swap may unblock, and
+   * returns true if there are any.
+   */
   swapping(shard: number, db: number, other: number): boolean {
     return this.changedAll(shard, db, other);
   }
@@ -169,12 +180,15 @@ export class ReadyKeys {
 
   // ---- serving
 
-  /** Serves the clients of ready keys, under the latches of `by`, whose effects are published. */
+  /**
+   * Serves the clients of all ready keys, under the latches held by the context `by`, which has published its effects.
+   */
   serve(by: CommandContext): void {
     const { executor } = this;
     if (this.serving || this.head === this.readyEntries.length) return;
     this.serving = true;
-    // The command may have taken long. As in Redis, clients do not get a key that has expired meanwhile.
+    // Reread the clock, because the command may have been slow. As in Redis, a key that has expired meanwhile is not
+    // served.
     executor.clockMs = this.nowMs();
     for (let i = 0; i < by.heldCount; i++) this.latched[by.held[i]] = 1;
     while (this.head < this.readyEntries.length) {
@@ -201,7 +215,7 @@ export class ReadyKeys {
       const kind = queues.kindOf(waiter);
       if (kind === WAITER_KIND.group || TYPE_OF_KIND[kind] === type) {
         if (this.serveWaiter(shard, waiter) === UNSETTLED) {
-          // The next clients must wait for this one.
+          // Stop here, because later clients must not overtake this client.
           this.unsettledShards.push(shard);
           this.unsettledEntries.push(entry);
           return;
@@ -212,7 +226,7 @@ export class ReadyKeys {
     queues.unmarkReady(entry);
   }
 
-  /** Removes a key that counts as absent if it has only expired, as any look-up does. */
+  /** Deletes the key if it still exists but has expired, as any key lookup would. */
   private removeIfExpired(shard: number, entry: number, nowMs: number): void {
     const { ctx, executor } = this;
     const queues = this.queues[shard];
@@ -277,7 +291,7 @@ export class ReadyKeys {
       wrote: command.isWrite && refusal === null,
       ranMs,
       shards: own,
-      // A reply that is cut travels as an empty one.
+      // A truncated reply is sent as an empty reply.
       reply: reply.copyFrom(0) ?? Buffer.alloc(0),
     });
     reply.rewind(0);
@@ -295,8 +309,8 @@ export class ReadyKeys {
   }
 
   /**
-   * Reduces `ctx.held` to latched shards. If the command needs all of its shards, tries to latch the others. Returns
-   * false if one was busy, and `needed` has the shards.
+   * Removes the unlatched shards from `ctx.held`, or tries to latch them if the command needs all its keys. If a latch
+   * is busy, flags the command's shards in `needed` and returns false.
    */
   private latchFor(command: Command): boolean {
     const { ctx, executor, latched, extra } = this;
@@ -382,7 +396,7 @@ export class ReadyKeys {
     }
   }
 
-  /** True if there are clients that only `settle` can serve. */
+  /** True if some blocked clients are waiting for `settle`, because they need a latch that was busy. */
   get isUnsettled(): boolean {
     return this.unsettledEntries.length > 0;
   }

@@ -11,10 +11,10 @@ import { DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
 import { type Attempt, waitingAttempt } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
 
-/** The steps of one command return to the event loop after this time. */
+/** The time slice after which a stepped command yields to the event loop. */
 export const SLICE_MS = 1;
 
-/** The steps of one command. */
+/** The execution state of one stepped command. */
 export class StepRun {
   /** The result of the steps, once `advance` has returned DONE. */
   result: unknown;
@@ -53,7 +53,7 @@ export class StepRun {
     return DONE;
   }
 
-  /** Ends unfinished steps, and releases the heap of the command. */
+  /** Cancels any remaining steps, and releases the command's heap reservation. */
   abandon(): void {
     this.steps.return(undefined);
     this.budget.releaseTo(0);
@@ -86,7 +86,9 @@ export class StepRun {
     return result;
   }
 
-  /** Runs a step under the shared latch, and releases it. Returns false if the step needs a latch of its own. */
+  /**
+   * Runs a step under the shared latch, then releases the latch. Returns false if the step needs an exclusive latch.
+   */
   private sharedStep(db: number): boolean {
     const { ctx, latching, sharedReads } = this.executor;
     const { arena } = ctx.spaces[this.shard];
@@ -112,7 +114,7 @@ export class StepRun {
     try {
       this.next();
     } catch (error) {
-      // A step may bring an index up to date before it refuses its command.
+      // A CommandError after an index change is safe: a step may bring an index up to date and then reject its command.
       const isIndexTorn = index?.arena.mutations !== indexBefore && !(error instanceof CommandError);
       if (arena.mutations !== before || isIndexTorn) executor.poison(error);
       executor.latching.release();

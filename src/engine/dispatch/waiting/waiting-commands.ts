@@ -1,9 +1,9 @@
 /**
- * The commands that wait for latches: those of this worker's clients, and forwarded ones. They are retried each time
- * the thread is woken.
+ * The commands that are waiting for latches, both from this worker's clients and forwarded by other workers. They are
+ * retried each time the thread is woken.
  *
- * Invariant 1: before a command runs it passes the state part of the gate again (rule "decide under the latch").
- * Invariant 2: one command of a thread at a time may request priority for its latches (rule "wait without latches").
+ * Invariant 1: before a command runs, it passes the gate's server state checks again (rule "decide under the latch").
+ * Invariant 2: only one command per thread may request latch priority at a time (rule "wait without latches").
  */
 
 import type { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
@@ -43,15 +43,13 @@ import { beginBuild, continueBuild, endBuild, hasLongPayload } from './long-payl
 import type { ReadyKeys } from './ready-keys.ts';
 import { SLICE_MS, StepRun } from './stepped-commands.ts';
 
-/** Stands for the client of a forwarded command if it has disconnected. */
+/** A placeholder for the client of a forwarded command, if that client has disconnected. */
 const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
 
 interface WaitingCommand {
   /** The client's session, or null if another worker forwarded the command. */
   readonly session: Session | null;
-  /**
-   * The worker that forwarded it, and that worker's number for the request. Both are -1 for a command of this worker.
-   */
+  /** The worker that forwarded the command, and that worker's request number. Both are -1 for a local command. */
   readonly sender: number;
   readonly request: number;
   /** Shared record of the client. */
@@ -61,18 +59,18 @@ interface WaitingCommand {
   readonly db: number;
   readonly resp: 2 | 3;
   readonly noTouch: boolean;
-  /** True if the keys that it reads are tracked for client-side caching. */
+  /** True if the keys that the command reads are tracked for client-side caching. */
   readonly tracks: boolean;
   attempts: number;
-  /** The time that its execution has taken so far, without the time it has waited. */
+  /** The command's execution time so far, excluding time spent waiting. */
   spentMs: number;
-  /** True if the gate has refused it after it had waited. */
+  /** True if the gate rejected the command after it had waited. */
   isRefused: boolean;
   /** See CommandLatches.beginWait. */
   waitBeganMs: number;
-  /** It waits for snapshot memory, and INFO counts it. */
+  /** True while the command waits for snapshot memory and is counted as a throttled write in INFO. */
   throttled: boolean;
-  /** Long values that are copied already. */
+  /** The private blocks into which the command's large values have already been copied. */
   privates: PrivateBlocks | null;
   /** The value of a long payload, as far as it is built. */
   build: PayloadBuild | null;
@@ -100,22 +98,22 @@ export interface WaitingCommandsDeps {
 }
 
 /**
- * Returns the gate's error or null. The value that a command is building must not count against it, so maxmemory
- * decides only before the first step.
+ * Returns the gate's error for a waiting command, or null. maxmemory is checked only before a payload build starts, so
+ * that the partly built value does not cause its own command to be rejected.
  */
 function refuseWaiting({ command, build }: WaitingCommand, facts: GateFacts, bits: number): string | null {
   if (build === null) return refuseByState(command, facts, bits);
   return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
 }
 
-/** One worker's queue. `add` copies the arguments, so the input buffer may be reused. */
+/** One worker's queue of waiting commands. `add` copies the arguments, so the input buffer may be reused. */
 export class WaitingCommands {
-  /** Counts the slices of work after which a long command has returned to the event loop. */
+  /** The number of time slices after which a long-running command has yielded to the event loop. */
   slices = 0;
   private readonly deps: WaitingCommandsDeps;
   private readonly reads: ReadTracking;
   private items: WaitingCommand[] = [];
-  /** The waiter that has this thread's position in the order of latch priority, or has requested it. */
+  /** The waiter that holds or has requested this thread's latch priority, or null. */
   private prioritized: WaitingCommand | ReadyKeys | null = null;
 
   constructor(deps: WaitingCommandsDeps) {
@@ -154,11 +152,14 @@ export class WaitingCommands {
       build: null,
       steps: null,
     });
-    // The first retry registers this thread at the latches.
+    // Schedule an immediate retry, which registers this thread as a waiter on the latches.
     this.deps.transport.pollAgain();
   }
 
-  /** If the copy is refused, the command never runs, so the blocks that hold its long values are freed. */
+  /**
+   * Copies the arguments. If the allocation fails, frees the blocks with the command's large values and rethrows,
+   * because the command will never run.
+   */
   private copyArguments(args: Args): Args {
     try {
       return args.copyOwned();
@@ -195,13 +196,14 @@ export class WaitingCommands {
     const { readyKeys, latchPriority } = this.deps;
     if (readyKeys.isUnsettled) this.serveBlockedClients();
     if (this.items.length > 0) this.attemptAll();
-    // A request for priority cannot be withdrawn before its time has come.
+    // Release latch priority that is no longer needed. A request cannot be withdrawn, only released once it is granted.
     if (this.prioritized === null && !this.deps.executor.latching.keepsPriority && latchPriority.mine())
       latchPriority.end();
   }
 
   /**
-   * Commands in steps share one slice and take turns, so other clients wait no longer for many of them than for one.
+   * Retries all waiting commands. Stepped commands share one time slice in round-robin order, so that many of them
+   * delay other clients no longer than a single one does.
    */
   private attemptAll(): void {
     const { server, transport } = this.deps;
@@ -239,7 +241,7 @@ export class WaitingCommands {
     const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
     const { large, placement } = executor.ctx;
     large.use(item.privates);
-    // The worker that has forwarded a command counts its whole wait.
+    // For a forwarded command, the forwarding worker accounts for the whole wait.
     if (item.session !== null) executor.latching.endWait(item.waitBeganMs);
     if (item.session !== null && item.session.peer === null) {
       this.abandon(item);
@@ -289,7 +291,7 @@ export class WaitingCommands {
     this.leavePriority(item);
   }
 
-  /** Runs the command if `placement` lets it (rule "open slots are decided under the latch"). */
+  /** Runs the command if `placement` allows it (rule "open slots are decided under the latch"). */
   private runIfPlaced(
     item: WaitingCommand,
     bits: number,
@@ -309,8 +311,8 @@ export class WaitingCommands {
   }
 
   /**
-   * Passes the gate and runs the command. Returns a verdict as `Executor.execute` does. `isHeld` means that its
-   * placement makes it wait.
+   * Repeats the gate checks and runs the command. Returns the same results as `Executor.execute`, or RETRY if the
+   * command must be dispatched again. `waitsForPlacement` is true if the placement delays the command.
    */
   private run(
     item: WaitingCommand,
@@ -339,7 +341,7 @@ export class WaitingCommands {
       if (transaction !== null) item.session!.leave();
       return DONE;
     }
-    // The end of the pause wakes this thread.
+    // No wake-up needs to be requested, because the end of the pause wakes this thread.
     if (mustPause) {
       this.leavePriority(item);
       return BUSY;
@@ -362,8 +364,8 @@ export class WaitingCommands {
   }
 
   /**
-   * Checks the user's rights again, because they may have changed while the command waited. EXEC checks those of queued
-   * commands.
+   * Rechecks the user's ACL permissions, which may have changed while the command waited. EXEC checks its queued
+   * commands itself.
    */
   private refuseUser({ session, record, command, args, db }: WaitingCommand): string | null {
     const { users, clients } = this.deps.server;
